@@ -25,8 +25,8 @@ pub struct Facts {
     /// The effects of faults on volumes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disks: Vec<DiskEvent>,
-    /// Whether the run was kept by a release that did not record the rejections of volumes. That release's rules for the evidence
-    /// of faults apply to it.
+    /// Whether the run comes from an older release that did not record the operations that volumes rejected. If so, that release's
+    /// rules for fault evidence apply.
     #[serde(default = "true_if_absent")]
     pub lacks_rejections: bool,
     pub leads: Vec<Lead>,
@@ -42,8 +42,7 @@ pub struct Facts {
     pub container_logs: Vec<ContainerLog>,
     #[serde(default)]
     pub pod_links: PodLinks,
-    /// For each network fault by its ID, whether it hit a packet or a connection. A fault that the network did not count is
-    /// missing.
+    /// Maps the ID of each network fault to whether it hit a packet or a connection. A fault whose hits were not counted has no entry.
     #[serde(default)]
     pub hits: BTreeMap<u64, bool>,
     /// The ports on which a fault hit no packet. Only runs of earlier releases have this field, in place of `hits`.
@@ -66,7 +65,7 @@ pub struct Facts {
     /// The exits of an operator that runs as a local command. Its exit at the end of the run is not listed.
     #[serde(default)]
     pub command_exits: Vec<CommandExit>,
-    /// For each fault of a service account by its ID, the log lines that the account's programs printed around it.
+    /// Maps the ID of each service account fault to the log lines that the account's programs printed around the time of the fault.
     #[serde(default)]
     pub log_excerpts: BTreeMap<u64, Vec<LogLine>>,
     /// The state of the pods and loads after the faults. `None` if the run did not wait for a recovery.
@@ -99,7 +98,7 @@ pub struct LogLine {
     pub text: String,
 }
 
-/// A period in which a pod matched a pick, such as `primary`.
+/// A period in which a pod matched a pick (a named pod selection in the scenario), such as `primary`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Role {
@@ -112,19 +111,19 @@ pub struct Role {
 }
 
 impl Role {
-    /// The short name of the pod. For the role of a load, it is taken from the name of the client, such as `new db-0 on n1`.
+    /// Returns the short name of the pod. For the role of a load, it is taken from the name of the client, such as `new db-0 on n1`.
     pub fn short_pod(&self) -> &str {
         crate::spans::short(pod_in(&self.pod))
     }
 }
 
-/// The pod in the name of a client.
+/// Extracts the pod name from a client name such as `db-0 #2` or `new db-0 on n1`.
 fn pod_in(client: &str) -> &str {
     let words: Vec<&str> = client.split(' ').collect();
     if let ["new", name, "on", ..] = words[..] { name } else { words[0] }
 }
 
-/// The name of the client that goes through the entrance of a load.
+/// The name of the client that connects through the load's application endpoint.
 pub const APPLICATION: &str = "application";
 
 /// The client history of a load that has a consistency model.
@@ -150,19 +149,20 @@ pub struct LoadHistory {
 }
 
 impl LoadHistory {
-    /// `NAMESPACE/NAME` of the pod in which an operation ran, unless its client had a pod of its own. A kept run stores only the
-    /// name of the client, such as `db-0 #2` or `new db-0 on n1`.
+    /// Returns `NAMESPACE/NAME` of the pod in which an operation ran, or `None` if its client had its own pod.
+    ///
+    /// The pod is parsed from the client's name, such as `db-0 #2`, because a kept run stores nothing else.
     pub fn pod_of(&self, entry: &consistency::Entry) -> Option<&str> {
         let name = pod_in(entry.client.as_str()?);
         self.pods.iter().map(String::as_str).find(|pod| crate::spans::short(pod) == name)
     }
 
-    /// The time of an entry on the machine's clock.
+    /// Returns the time of an entry on the machine's clock.
     pub fn time_ms(&self, entry: &consistency::Entry) -> u64 {
         self.began_ms + entry.time.unwrap_or(0) / 1_000_000
     }
 
-    /// The file of the history in the directory of a run.
+    /// Returns the file of the history in the directory of a run.
     pub fn file(&self) -> String {
         format!("data/history-{}.jsonl", self.load)
     }
@@ -186,7 +186,7 @@ pub struct ContainerLog {
 }
 
 impl ContainerLog {
-    /// The path of this log in the directory of a run. `index` is its position in `container_logs`.
+    /// Returns the path of this log in the directory of a run. `index` is its position in `container_logs`.
     pub fn file(&self, index: usize) -> String {
         format!(
             "data/pods/{:03}-{}-{}.txt",
@@ -197,7 +197,7 @@ impl ContainerLog {
     }
 }
 
-/// A server has begun to lead.
+/// The moment at which a server became the leader.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Lead {
@@ -235,7 +235,7 @@ pub struct Change {
     pub request: String,
 }
 
-/// A step that was carried out.
+/// A step that was executed.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StepDone {
@@ -254,25 +254,25 @@ pub struct StepDone {
     pub picked: BTreeMap<String, String>,
 }
 
-/// A length of time to a tenth of a second: `2.5s`.
+/// Formats a duration to a tenth of a second: `2.5s`.
 pub fn seconds(ms: u64) -> String {
     format!("{:.1}s", ms as f64 / 1_000.0)
 }
 
 impl Facts {
-    /// A time as one word, for a column or a field that programs read: `+2.5s` or `-2.5s`.
+    /// Formats a time as one word, for a column or a machine-readable field: `+2.5s` or `-2.5s`.
     pub fn offset(&self, at_ms: u64) -> String {
         let sign = if at_ms < self.began_ms { '-' } else { '+' };
         format!("{sign}{}", seconds(at_ms.abs_diff(self.began_ms)))
     }
 
-    /// A time as people read it in a sentence: `+2.5s`, or `2.5s before the start`.
+    /// Formats a time for use in a sentence: `+2.5s`, or `2.5s before the start`.
     pub fn time(&self, at_ms: u64) -> String {
         let length = seconds(at_ms.abs_diff(self.began_ms));
         if at_ms < self.began_ms { format!("{length} {}", consistency::BEFORE_START) } else { format!("+{length}") }
     }
 
-    /// Sets the end of the run to this time, or to that of the last commit if that is later. Commit times are estimates.
+    /// Sets the end of the run to `at_ms`, or to the time of the last commit if that is later. Commit times are estimates.
     pub fn end_at(&mut self, at_ms: u64) {
         self.ended_ms = self.commits.last().map_or(at_ms, |last_ms| at_ms.max(*last_ms));
     }

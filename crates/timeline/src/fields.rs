@@ -6,7 +6,7 @@ use std::fmt;
 use serde::Serialize;
 use serde_json::Value;
 
-/// A longer value is replaced by its length. It is never cut off, because a part of a secret could not be recognised.
+/// A longer value is shown as its length. Values are never truncated, because redaction could not recognise a partial secret.
 const VALUE_BYTES_MAX: usize = 200;
 /// The fields of `metadata` that change with every write, or repeat the object.
 const BOOKKEEPING: [&str; 4] = [
@@ -28,12 +28,12 @@ pub struct FieldChange {
 }
 
 impl FieldChange {
-    /// Whether the new value is too long to be shown.
+    /// Returns whether the new value is too long to be shown.
     pub const fn is_long(&self) -> bool {
         self.is_long
     }
 
-    /// Returns a copy in which `text` has replaced both values.
+    /// Returns a copy with the function `text` applied to the old and the new value.
     #[must_use]
     pub fn map_values(&self, text: impl Fn(&str) -> String) -> Self {
         Self { before: self.before.as_deref().map(&text), after: self.after.as_deref().map(&text), ..self.clone() }
@@ -51,7 +51,7 @@ impl fmt::Display for FieldChange {
     }
 }
 
-/// The fields that differ, sorted by path. A long value is replaced by a placeholder.
+/// Returns the fields that differ, sorted by path. A long value is replaced by a placeholder.
 pub fn changed_fields(before: &Value, after: &Value) -> Vec<FieldChange> {
     let shorten =
         |text: &str| if text.len() > VALUE_BYTES_MAX { format!("({} bytes)", text.len()) } else { text.to_owned() };
@@ -91,7 +91,7 @@ fn differing(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>
     paths.into_iter().filter(|path| before.get(*path) != after.get(*path)).map(change).collect()
 }
 
-/// The values of an object by their paths, without its bookkeeping. A list of plain values is one value.
+/// Returns an object's values by path, without the `BOOKKEEPING` fields. A list of scalars counts as one value.
 pub fn fields_of(object: &Value) -> BTreeMap<String, &Value> {
     Fields::of(object).values
 }

@@ -75,7 +75,7 @@ impl Timeline {
     }
 }
 
-/// The path of the file that marks a directory as a kept run. That file is written last.
+/// Returns the path of the file that marks a directory as a kept run. That file is written last.
 pub fn run_file(dir: &Path) -> PathBuf {
     dir.join(DATA_DIR).join(RUN_FILE)
 }
@@ -85,7 +85,8 @@ pub fn write_note(dir: &Path, note: &str) -> io::Result<()> {
     fs::write(dir.join(DATA_DIR).join(NOTE_FILE), note)
 }
 
-/// Reads the run in a directory, if it is one. `read_log` gets the directory `data`, the numbers of the servers, and the facts.
+/// Reads the run in `dir`, or returns `None` if `dir` holds no run. `read_log` receives the `data` directory, the server numbers,
+/// and the facts.
 pub fn read(
     dir: &Path,
     read_log: impl FnOnce(&Path, &[u64], &Facts) -> anyhow::Result<Arc<dyn ClusterLog>>,
@@ -133,7 +134,7 @@ fn read_history(path: &Path) -> anyhow::Result<Vec<consistency::Entry>> {
     Ok(entries)
 }
 
-/// Makes the directory for a run: `NAME-1`, or with the next free number.
+/// Creates the directory for a run, `NAME-N`, where `N` is the first free number from 1.
 pub fn create_dir(below: Option<&Path>, name: &str) -> io::Result<PathBuf> {
     let parent = below.unwrap_or(Path::new(RUNS_DIR));
     if below.is_none() && !parent.exists() {

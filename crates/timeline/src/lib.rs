@@ -69,7 +69,7 @@ impl Timeline {
         self.log().objects_at(at_ms)
     }
 
-    /// The objects when the first step was due.
+    /// Returns the objects when the first step was due.
     pub fn first_objects(&self) -> Snapshot {
         self.objects_at(self.facts.began_ms)
     }
@@ -83,13 +83,13 @@ impl Timeline {
         self.log().transitions(Box::new(is_wanted))
     }
 
-    /// Each snapshot of the run, with the time at which it took effect. [Frequent](Change::is_frequent) changes alone make no
-    /// snapshot.
+    /// Returns each snapshot of the run, with the time at which it took effect. Transitions with only
+    /// [frequent](Change::is_frequent) changes are skipped.
     pub fn snapshots(&self) -> Vec<(u64, Snapshot)> {
         self.transitions(|change| !change.is_frequent()).map(|one| (one.at_ms, one.after)).collect()
     }
 
-    /// Each version of each pod, with the time at which it was written.
+    /// Returns each version of each pod, with the time at which it was written.
     pub fn pod_versions(&self) -> impl Iterator<Item = (u64, Pod)> {
         let is_of_pod = |change: &Change| change.kind == ObjectKind::Pod && !change.is_bookkeeping;
         self.transitions(is_of_pod).flat_map(move |Transition { at_ms, after, mut changes, .. }| {
@@ -99,7 +99,7 @@ impl Timeline {
         })
     }
 
-    /// The periods in which two copies of a pod ran.
+    /// Returns the periods in which two copies of a pod ran.
     pub fn overlaps(&self) -> Vec<Overlap> {
         self.facts.overlaps(&self.log().scheduler_facts().rivals)
     }
@@ -110,7 +110,7 @@ impl Timeline {
     }
 }
 
-/// What somebody needs in order to read or repeat a run on another machine.
+/// The inputs that are needed to read or repeat a run on another machine.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Inputs {

@@ -14,25 +14,26 @@ use crate::{Key, ObjectKind, ObjectList, Snapshot};
 
 /// The part of a [`Timeline`](crate::Timeline) that comes from the cluster: from Holdfast's event log, or from a watch.
 ///
-/// It is a trait because a load makes tens of thousands of changes. They are replayed on demand, and few are ever rendered.
-/// The methods with a default are optional: they give what only Holdfast knows of itself.
+/// This is a trait because a load makes tens of thousands of changes, which are replayed on demand and rarely rendered.
+///
+/// The methods with a default are optional: they return data that only a Holdfast cluster records.
 pub trait ClusterLog: Any + Debug + Send + Sync {
     fn objects_at(&self, at_ms: u64) -> Snapshot;
 
-    /// The first transition has the time 0, and adds the objects that were there at the beginning. Each later one has a change that
+    /// Returns the transitions in order. The first has time 0 and adds the initial objects. Each later one contains a change that
     /// `is_wanted` accepts.
     fn transitions<'a>(&'a self, is_wanted: ChangeFilter<'a>) -> Box<dyn Iterator<Item = Transition> + 'a>;
 
-    /// The deleted pods, by their uids. A pod that is lost in the reboot of its node is not among them.
+    /// Returns the deleted pods, by their uids. A pod that is lost in the reboot of its node is not among them.
     fn deletions(&self) -> &BTreeMap<u64, Deletion>;
 
-    /// What the node has reported about the exit of a process.
+    /// Returns the node's report on the exit of a process.
     fn end_of(&self, process: &Process) -> ProcessEnd;
 
-    /// Each version of each Secret, or of each ConfigMap.
+    /// Returns each version of each Secret, or of each ConfigMap.
     fn config_versions(&self, kind: ObjectKind) -> Vec<ConfigVersion>;
 
-    /// When the first Job without an owner failed, and a sentence about that. The log has it even if the Job was deleted at once.
+    /// Returns the failure time and a description of the first failed Job without an owner, even if the Job was deleted immediately.
     fn failed_job(&self) -> Option<(u64, String)>;
 
     /// Writes the log into the directory `data` of a run. Returns the numbers of the servers whose files were written.
@@ -47,7 +48,7 @@ pub trait ClusterLog: Any + Debug + Send + Sync {
         Narrative::default()
     }
 
-    /// The IDs of the requests that were committed.
+    /// Returns the IDs of the requests that were committed.
     fn committed_requests(&self) -> BTreeSet<String> {
         BTreeSet::new()
     }
@@ -75,7 +76,7 @@ pub struct Transition {
 pub struct Change {
     pub kind: ObjectKind,
     pub key: Key,
-    /// The client, such as `account/default/operator`. It is empty for a person, and `None` for the control plane.
+    /// The client that made the write, such as `account/default/operator`. Empty for a human user, and `None` for the control plane.
     pub caller: Option<String>,
     /// Whether the request named this object. Otherwise the change is a consequence of the request.
     pub is_requested: bool,
@@ -109,7 +110,7 @@ pub struct ProcessEnd {
     pub pod_message: String,
 }
 
-/// The reason why a node has killed a container by itself.
+/// The reason why a node killed a container without being asked to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Killer {
     LivenessProbe,
@@ -118,7 +119,7 @@ pub enum Killer {
 }
 
 impl Killer {
-    /// The words that follow the name of the container in a sentence.
+    /// Returns the words that follow the name of the container in a sentence.
     pub const fn words(self) -> &'static str {
         match self {
             Self::LivenessProbe => "was killed by its liveness probe",
@@ -138,7 +139,7 @@ pub struct ConfigVersion {
     pub binary_data: BTreeMap<String, Arc<[u8]>>,
 }
 
-/// What Holdfast knows of its own decisions in a run.
+/// Holdfast's record of its own decisions in a run.
 #[derive(Debug, Default)]
 pub struct SchedulerFacts {
     pub holds: Vec<Hold>,
@@ -146,7 +147,7 @@ pub struct SchedulerFacts {
     pub rivals: Rivals,
     /// The uids of the pods that somebody has declared dead.
     pub declared_dead: BTreeSet<u64>,
-    /// A sentence for each rule of Kubernetes that has shaped the run.
+    /// One sentence for each Kubernetes rule that affected the run.
     pub notes: Vec<String>,
     /// A warning that the volumes may have lost more than real disks would.
     pub disk_caveat: Option<String>,
@@ -157,9 +158,9 @@ pub struct SchedulerFacts {
 pub struct Narrative {
     /// Sentences about nodes, holds and rollouts.
     pub sentences: Vec<(u64, String)>,
-    /// The periods in which a pod ran, and its node had last reported that it was not ready.
+    /// The periods in which a pod was running but last reported as not ready by its node.
     pub not_ready: Vec<Copy>,
-    /// For each node, its states with their start times. A state is [`REACHABLE`], or a word for the trouble.
+    /// For each node, its states with their start times. A state is [`REACHABLE`], or a word that names the problem.
     pub nodes: BTreeMap<String, Vec<(u64, &'static str)>>,
     /// For each Service, its endpoints with their start times. Only Services that select pods with roles are listed.
     pub services: BTreeMap<String, Vec<(u64, Vec<String>)>>,
@@ -181,7 +182,7 @@ pub type Checked = Result<Checks, Violation>;
 #[derive(Clone, Debug, Default)]
 pub struct Checks {
     pub sentence: String,
-    /// The checkers that had nothing to judge.
+    /// The checkers that found nothing to check in this run.
     pub idle: Vec<&'static str>,
 }
 
@@ -251,7 +252,7 @@ impl ClusterLog for MemoryLog {
 }
 
 impl Change {
-    /// A plain change by the control plane.
+    /// Returns a plain change by the control plane.
     pub const fn new(kind: ObjectKind, key: Key) -> Self {
         Self {
             kind,
@@ -264,7 +265,7 @@ impl Change {
         }
     }
 
-    /// Whether such changes happen every few seconds, or thousands of times under a load.
+    /// Returns whether such changes happen every few seconds, or thousands of times under a load.
     pub const fn is_frequent(&self) -> bool {
         use crate::StoredKind::{Event, Lease};
         self.is_bookkeeping

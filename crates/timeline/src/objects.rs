@@ -25,54 +25,54 @@ pub struct Explanation {
 
 /// Reads objects as a Kubernetes API serves them.
 ///
-/// The methods with a default ask the scheduler for its reasons. Only Holdfast gives those, and no conclusion depends on them.
+/// The methods with a default return the scheduler's explanations. Only Holdfast implements them, and no conclusion depends on them.
 pub trait ObjectStore: Any + Debug + Send + Sync {
-    /// The built-in kinds and the custom ones.
+    /// Returns the built-in kinds and the custom ones.
     fn kinds(&self) -> Vec<ObjectKind>;
 
-    /// The kind that a word of a command line names, such as `deploy` or `stores.example.com`.
+    /// Resolves a command-line name, such as `deploy` or `stores.example.com`, to a kind.
     fn kind_named(&self, word: &str) -> Option<ObjectKind>;
 
-    /// The keys of the matching objects, in order. Without a namespace, it looks in all.
+    /// Returns the sorted keys of the matching objects. If `namespace` is `None`, all namespaces are searched.
     fn select(&self, kind: ObjectKind, namespace: Option<&str>, selector: &Selector) -> Vec<Key>;
 
-    /// A number that tells an object from the others that have had its name.
+    /// Returns a number that distinguishes the object from other objects that have had the same name.
     fn uid(&self, kind: ObjectKind, key: &Key) -> Option<u64>;
 
     fn json(&self, kind: ObjectKind, key: &Key) -> Option<Value>;
 
-    /// `None` if the object does not exist, or its kind has no type.
+    /// Returns the typed object, or `None` if it does not exist or its kind has no Rust type.
     fn typed(&self, kind: ObjectKind, key: &Key) -> Option<Object>;
 
-    /// Whether `rollout status` would end for a StatefulSet.
+    /// Returns whether the StatefulSet's rollout is complete, as `rollout status` defines it.
     fn is_set_rolled_out(&self, key: &Key) -> bool;
 
-    /// Whether a pod is deleted, and its node has yet to stop it. A finalizer may keep the pod after that.
+    /// Returns whether a pod is deleted, and its node has yet to stop it. A finalizer may keep the pod after that.
     fn is_pod_stopping(&self, key: &Key) -> bool;
 
-    /// Whether the control plane computes the object from others, as it does the Endpoints of a Service.
+    /// Returns whether the control plane computes the object from others, as it does the Endpoints of a Service.
     fn is_derived(&self, kind: ObjectKind, key: &Key) -> bool;
 
     fn why(&self, _kind: ObjectKind, _key: &Key) -> Option<Explanation> {
         None
     }
 
-    /// A sentence for each workload whose next pod is refused by admission.
+    /// Returns a sentence for each workload whose next pod is refused by admission.
     fn refused_pods(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// A sentence for each refused pod, each pod that is not ready, and each Job between its attempts.
+    /// Returns a sentence for each refused pod, each pod that is not ready, and each Job between its attempts.
     fn why_waiting(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// A sentence for each rule of Kubernetes that keeps a pod from becoming ready.
+    /// Returns a sentence for each rule of Kubernetes that keeps a pod from becoming ready.
     fn rules_against_pods(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// The directories in which a `VOLUME` of a container's image hides a mount.
+    /// Returns the directories in which a `VOLUME` of a container's image hides a mount.
     fn covered_mounts(&self, _pod: &Key, _container: &str) -> Vec<PathBuf> {
         Vec::new()
     }
@@ -83,7 +83,7 @@ impl dyn ObjectStore {
         self.select(kind, None, &Selector::default())
     }
 
-    /// All objects of the kinds that `is_wanted` accepts.
+    /// Returns all objects of the kinds that `is_wanted` accepts.
     pub fn all_json(&self, is_wanted: impl Fn(ObjectKind) -> bool) -> Vec<Value> {
         let kinds = self.kinds().into_iter().filter(|kind| is_wanted(*kind));
         kinds.flat_map(|kind| self.keys(kind).into_iter().filter_map(move |key| self.json(kind, &key))).collect()
@@ -98,7 +98,7 @@ impl dyn ObjectStore {
         self.keys(ObjectKind::Pod).iter().filter_map(|key| self.pod(key)).collect()
     }
 
-    /// The pods of a namespace that match a selector, without those that have finished.
+    /// Returns the pods of a namespace that match a selector, without those that have finished.
     pub fn select_pods(&self, namespace: &str, selector: &Selector) -> Vec<Pod> {
         let keys = self.select(ObjectKind::Pod, Some(namespace), selector);
         keys.iter().filter_map(|key| self.pod(key)).filter(|pod| !pod.has_finished()).collect()

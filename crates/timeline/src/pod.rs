@@ -18,7 +18,7 @@ pub const GRACE_S_DEFAULT: u64 = 30;
 #[derive(Clone, Debug)]
 pub struct Pod {
     pub key: Key,
-    /// The pod's uid as a number. Its [processes](crate::facts::Process) have the same.
+    /// The pod's UID as a number. The pod's [processes](crate::facts::Process) carry the same number.
     pub uid: u64,
     pub metadata: v1::ObjectMeta,
     pub spec: v1::PodSpec,
@@ -32,7 +32,7 @@ impl Pod {
         Self { key, uid, metadata, spec: pod.spec.unwrap_or_default(), status: pod.status.unwrap_or_default() }
     }
 
-    /// Its name, with its namespace unless that is the default.
+    /// Returns its name, with its namespace unless that is the default.
     pub fn short_name(&self) -> String {
         short(&self.key.to_string()).to_owned()
     }
@@ -45,17 +45,17 @@ impl Pod {
         !self.metadata.deletion_timestamp.is_empty()
     }
 
-    /// Whether the pod is restarted for ever, unlike the pod of a Job.
+    /// Returns whether the pod is restarted for ever, unlike the pod of a Job.
     pub fn is_long_running(&self) -> bool {
         matches!(self.spec.restart_policy.as_str(), "" | "Always")
     }
 
-    /// Whether the pod runs to completion, and has succeeded or failed.
+    /// Returns whether the pod runs to completion, and has succeeded or failed.
     pub fn has_finished(&self) -> bool {
         !self.is_long_running() && self.has_terminal_phase()
     }
 
-    /// Whether the phase is `Succeeded` or `Failed`. A long-running pod gets such a phase when it is stopped or evicted.
+    /// Returns whether the phase is `Succeeded` or `Failed`. A long-running pod gets such a phase when it is stopped or evicted.
     pub fn has_terminal_phase(&self) -> bool {
         matches!(self.status.phase.as_str(), "Succeeded" | "Failed")
     }
@@ -77,17 +77,17 @@ impl Pod {
         named.unwrap_or_else(|| "default".to_owned())
     }
 
-    /// The field `subdomain` of a pod that does not belong to a StatefulSet.
+    /// Returns the field `subdomain` of a pod that does not belong to a StatefulSet.
     pub fn subdomain(&self) -> Option<String> {
         self.kept_text("subdomain")
     }
 
-    /// A text field of the spec that [`v1::PodSpec`] has no field for.
+    /// Returns a string field of the spec that [`v1::PodSpec`] does not model.
     fn kept_text(&self, field: &str) -> Option<String> {
         serde_json::from_str(self.spec.kept_fields.get(field)?).ok().filter(|text: &String| !text.is_empty())
     }
 
-    /// The ConfigMaps and the Secrets that the pod mounts or reads variables from, each as its kind and its name.
+    /// Returns the ConfigMaps and the Secrets that the pod mounts or reads variables from, each as its kind and its name.
     pub fn config_sources(&self) -> BTreeSet<(ObjectKind, &str)> {
         let (mut maps, mut secrets) = (Vec::new(), Vec::new());
         for volume in &self.spec.volumes {
@@ -116,12 +116,12 @@ impl Pod {
         self.spec.volumes.iter().any(|volume| volume.persistent_volume_claim.is_some() || volume.ephemeral.is_some())
     }
 
-    /// Whether the pod has a claim, or belongs to a StatefulSet.
+    /// Returns whether the pod has a claim, or belongs to a StatefulSet.
     pub fn is_stateful(&self) -> bool {
         self.has_claims() || self.set_name().is_some()
     }
 
-    /// The name of the StatefulSet that created the pod, even if the pod is now an orphan.
+    /// Returns the name of the StatefulSet that created the pod, even if the pod is now an orphan.
     pub fn set_name(&self) -> Option<&str> {
         Some(self.metadata.labels.get(SET_POD_LABEL)?.rsplit_once('-')?.0)
     }
@@ -130,19 +130,19 @@ impl Pod {
         self.metadata.owner_references.iter().find(|owner| owner.controller)
     }
 
-    /// The name of its Deployment, if it has one.
+    /// Returns the name of its Deployment, if it has one.
     pub fn deployment_name(&self) -> Option<&str> {
         self.controller()?.name.strip_suffix(self.metadata.labels.get(TEMPLATE_HASH_LABEL)?)?.strip_suffix('-')
     }
 
-    /// Whether this StatefulSet owns the pod, and has a newer revision than the pod.
+    /// Returns whether this StatefulSet owns the pod, and has a newer revision than the pod.
     pub fn is_outdated(&self, set: &v1::StatefulSet) -> bool {
         let (Some(metadata), Some(status)) = (&set.metadata, &set.status) else { return false };
         self.controller().is_some_and(|owner| owner.uid == metadata.uid)
             && self.metadata.labels.get(SET_REVISION_LABEL).is_some_and(|own| *own != status.update_revision)
     }
 
-    /// Its init containers, and then the others.
+    /// Returns its init containers, and then the others.
     pub fn containers(&self) -> impl Iterator<Item = &v1::Container> {
         self.spec.init_containers.iter().chain(&self.spec.containers)
     }
@@ -151,7 +151,7 @@ impl Pod {
         self.status.init_container_statuses.iter().chain(&self.status.container_statuses)
     }
 
-    /// Each container that has started, with the ID of its image, or the description of the program that ran in its place.
+    /// Returns each container that has started, with the ID of its image, or the description of the program that ran in its place.
     pub fn started_containers(&self) -> impl Iterator<Item = (&v1::Container, &str)> {
         let started = self.container_statuses().filter(|status| !status.image_id.is_empty());
         started.filter_map(|status| Some((self.containers().find(|one| one.name == status.name)?, &*status.image_id)))

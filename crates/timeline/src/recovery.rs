@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The last observation of the wait for a recovery: the pods and loads that were still missing.
+/// The last observation made while waiting for recovery: the pods and loads that had not recovered yet.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Recovery {
@@ -47,7 +47,7 @@ pub struct AbsentPod {
     pub container: String,
     /// How often the container has started and exited since the faults ended.
     pub failed_starts: usize,
-    /// When the last failed start began, counted from the end of the faults or from the return of another pod.
+    /// The time from the end of the faults, or from the return of another pod, to the beginning of the last failed start.
     pub failing_ms: u64,
     /// The time since the container last started, backed off, or printed a new line.
     pub quiet_ms: u64,
@@ -65,8 +65,8 @@ pub enum Absence {
     BackingOff,
     #[default]
     NotReady,
-    /// It is ready, but its clients get no answer.
+    /// The pod is ready, but its clients get no response.
     Silent,
-    /// It is ready and answers reads, but gets no new writes.
+    /// The pod is ready and serves reads, but receives no new writes.
     Behind,
 }

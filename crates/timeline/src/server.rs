@@ -17,7 +17,7 @@ pub struct Server {
     pub error: Option<String>,
 }
 
-/// The value of a setting that keeps writes from being lost.
+/// The safe value of a setting, and the kind of write loss that it prevents.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Advice {
     pub safe: String,

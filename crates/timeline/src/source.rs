@@ -16,24 +16,24 @@ pub struct Source {
 }
 
 impl Source {
-    /// The name under which runs of the scenario are kept.
+    /// Returns the name under which runs of the scenario are kept.
     pub fn name(&self) -> String {
         self.path.file_stem().map_or_else(|| "scenario".to_owned(), |stem| stem.to_string_lossy().into_owned())
     }
 
-    /// The directory to which the scenario's paths are relative.
+    /// Returns the directory to which the scenario's paths are relative.
     pub fn dir(&self) -> &Path {
         dir_of(&self.path)
     }
 
-    /// The `--with` flags that give the scenario the same parameters again.
+    /// Returns the `--with` flags that give the scenario the same parameters again.
     pub fn flags(&self) -> String {
         let word = |(name, value)| console::shell_word(Path::new(&format!("{name}={value}")));
         self.with.iter().map(|pair| format!(" --with {}", word(pair))).collect()
     }
 }
 
-/// The parent directory of a file, or `.` for a bare file name.
+/// Returns the parent directory of a file, or `.` for a bare file name.
 pub fn dir_of(file: &Path) -> &Path {
     file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }

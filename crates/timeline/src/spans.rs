@@ -7,8 +7,8 @@ use domain_types::object_kind::ObjectKind;
 
 use crate::facts::Facts;
 
-/// The pairs of pods that must not write to the same volume at once, each with that volume. A key has the uids of both; the pod
-/// that was scheduled first comes first.
+/// Maps each pair of pods that must not write to the same volume at once to that volume. The key holds both UIDs, in the order in
+/// which the pods were scheduled.
 pub type Rivals = BTreeMap<(u64, u64), String>;
 
 /// A period, in milliseconds.
@@ -59,29 +59,29 @@ pub struct Rival {
     pub volume: String,
 }
 
-/// Whether a manifest declares this container. Holdfast's own processes in a pod have names that begin with an underscore.
+/// Returns whether a manifest declares this container. Holdfast's own processes in a pod have names that begin with an underscore.
 #[must_use]
 pub fn is_of_user(container: &str) -> bool {
     !container.starts_with('_')
 }
 
-/// The name of a pod as people read it: with its namespace, unless that is the default.
+/// Returns the name of a pod as people read it: with its namespace, unless that is the default.
 pub fn short(pod: &str) -> &str {
     pod.strip_prefix("default/").unwrap_or(pod)
 }
 
-/// `KIND/NAME`, with the namespace unless that is the default.
+/// Returns `KIND/NAME`, with the namespace unless that is the default.
 pub fn object_name(kind: ObjectKind, key: &Key) -> String {
     let name = if kind.is_namespaced() { short(&key.to_string()).to_owned() } else { key.name.to_string() };
     format!("{}/{name}", kind.word())
 }
 
-/// The short name of the service account, if the caller of a batch is one.
+/// Returns the short name of the service account, if the caller of a batch is one.
 pub fn account_of(caller: &str) -> Option<&str> {
     caller.strip_prefix("account/").map(short)
 }
 
-/// The caller of a batch as the subject of a sentence.
+/// Describes the caller of a batch, for use as the subject of a sentence.
 pub fn caller_in_words(caller: &str) -> String {
     match (account_of(caller), caller.strip_prefix("token/")) {
         (Some(account), _) => format!("the account {account}"),
@@ -102,7 +102,7 @@ impl Overlap {
 }
 
 impl Facts {
-    /// The periods in which each pod had a running container. Holdfast's own processes in a pod do not count.
+    /// Returns the periods in which each pod had a running container. Holdfast's own processes in a pod do not count.
     pub fn copies(&self) -> Vec<Copy> {
         let (mut copies, mut latest) = (Vec::<Copy>::new(), BTreeMap::<_, usize>::new());
         for process in self.processes.iter().filter(|process| is_of_user(&process.container)) {
@@ -124,7 +124,7 @@ impl Facts {
         copies
     }
 
-    /// The periods in which two copies ran, in the order of their beginnings.
+    /// Returns the periods in which two copies ran, in the order of their beginnings.
     pub fn overlaps(&self, rivals: &Rivals) -> Vec<Overlap> {
         let copies = self.copies();
         let mut overlaps = Vec::new();

@@ -4,8 +4,8 @@ use fault_hooks::AccountFault;
 use faults::{Fault, FaultKind};
 use timeline::facts::Facts;
 
-/// When a fault of a service account took effect: at the first request that it hit or, for `down`, at its end.
-/// `None` for other faults.
+/// Returns when a service account fault took effect: at the first request that it hit or, for `down`, at its end. Returns `None`
+/// for other faults.
 pub fn hit_ms(fault: &Fault, facts: &Facts) -> Option<u64> {
     match fault.kind {
         // The launcher refuses this fault if nothing runs.
@@ -14,7 +14,8 @@ pub fn hit_ms(fault: &Fault, facts: &Facts) -> Option<u64> {
     }
 }
 
-/// Whether a fault of an account that comes from a `Fault` object has hit nothing. The fault of a step has its own expectation.
+/// Returns whether a service account fault from a `Fault` object hit no request. Faults from steps are skipped, because each has
+/// its own expectation.
 pub(crate) fn has_idle_fault_object(facts: &Facts) -> bool {
     facts.faults.iter().any(|one| {
         let can_hit = matches!(&one.kind, FaultKind::OfAccount { fault, .. } if *fault != AccountFault::Kill);

@@ -26,7 +26,7 @@ impl Status {
     pub const UNDECIDED: Self = Self::Concluded(Conclusion::Undecided);
     pub const NOT_STARTED: Self = Self::Concluded(Conclusion::NotStarted);
 
-    /// Whether the case has passed, or its failure is accepted.
+    /// Returns whether the case has passed, or its failure is accepted.
     pub const fn is_good(self) -> bool {
         matches!(self, Self::PASSED | Self::Accepted)
     }
@@ -55,7 +55,7 @@ pub struct Case {
     kinds: BTreeSet<FailureKind>,
     /// For each failure, the names under which it can be accepted.
     failures: Vec<Vec<String>>,
-    /// Why a part of a wrong run is undecided.
+    /// For a failed run: the reason why another part of the run is undecided.
     doubt: Option<String>,
 }
 
@@ -73,7 +73,7 @@ impl Case {
         }
     }
 
-    /// The case of a run. `SCOPE:KIND` accepts a failure, with any of the `scopes`.
+    /// Creates the case for a run. A failure can be accepted as `SCOPE:KIND`, where `SCOPE` is any of `scopes`.
     pub fn from_run(name: &str, judgement: &Judgement, scopes: &[String]) -> Self {
         let names = |kind: &FailureKind| match kind {
             FailureKind::BrokenPromise => Vec::new(),
@@ -88,18 +88,19 @@ impl Case {
         }
     }
 
-    /// The case of a run that is undecided only because its step hit no target pod.
+    /// Returns a not-tried case if the run is undecided only because its step hit no target pod.
     pub fn from_miss(name: &str, judgement: &Judgement, reason: &str) -> Option<Self> {
         judgement.lacks_only_hit().then(|| Self::not_tried(name, reason))
     }
 
-    /// The case of a run whose end state differs from that of the runs without faults. Only a named difference can be accepted.
+    /// Creates the case for a run whose end state differs from that of the fault-free runs. A difference can be accepted only if it
+    /// has a name.
     pub fn from_differences(name: &str, message: &str, differences: Vec<Option<String>>) -> Self {
         let failures = differences.into_iter().map(Vec::from_iter).collect();
         Self { failures, ..Self::new(name, Status::WRONG, message) }
     }
 
-    /// The case of a program that was started on a crash state. `SCOPE:KIND` accepts its failure.
+    /// Creates the case for a program that was started on a crash state. Its failure can be accepted as `SCOPE:KIND`.
     pub fn from_crash_state(name: &str, failure: Option<(&str, FailureKind)>, message: &str) -> Self {
         Self {
             kinds: failure.iter().map(|(_, kind)| *kind).collect(),
@@ -108,7 +109,7 @@ impl Case {
         }
     }
 
-    /// A case for which no run gives a result.
+    /// Returns a case for which no run gives a result.
     pub fn undecided(name: &str, reason: &str) -> Self {
         Self::new(name, Status::UNDECIDED, reason)
     }
@@ -142,24 +143,24 @@ pub struct Cases {
     accepted: BTreeSet<String>,
     /// Whether the list can pass with some undecided cases, as that of a search can.
     tolerates_undecided: bool,
-    /// Why the list as a whole proves too little.
+    /// The reason why the list as a whole is undecided.
     doubt: Option<CliError>,
-    /// The notes and the lines `not covered:` of the list as a whole.
+    /// The notes and the `not covered:` lines that apply to the whole list.
     gaps: Vec<String>,
 }
 
 impl Cases {
-    /// An empty list, which passes only if each of its cases is decided.
+    /// Returns an empty list, which passes only if each of its cases is decided.
     pub fn new(accepted: BTreeSet<String>) -> Self {
         Self { accepted, ..Self::default() }
     }
 
-    /// An empty list for a search, which tolerates undecided cases. The search calls [`Self::add_doubt`] if there are too many.
+    /// Returns an empty list for a search, which tolerates undecided cases. The search calls [`Self::add_doubt`] if there are too many.
     pub fn for_search(accepted: BTreeSet<String>) -> Self {
         Self { tolerates_undecided: true, ..Self::new(accepted) }
     }
 
-    /// The parts of one run: its steps, each expectation, and the checkers.
+    /// Returns the parts of one run: its steps, each expectation, and the checkers.
     pub fn from_parts(judgement: &Judgement) -> Self {
         let has_begun = judgement.conclusion() != Conclusion::NotStarted;
         let undecided = if has_begun { Status::UNDECIDED } else { Status::NOT_STARTED };
@@ -180,13 +181,14 @@ impl Cases {
         Self { all: std::iter::once(steps).chain(findings.map(case)).collect(), ..Self::default() }
     }
 
-    /// The list of a command that has not got as far as a run.
+    /// Creates the list for a command that failed before it started a run.
     pub fn from_refusal(error: &CliError) -> Self {
         let case = Case::new(STEPS, Status::NOT_STARTED, "").described(&error.message, error.details.clone());
         Self { all: vec![case], ..Self::default() }
     }
 
-    /// Marks the accepted failures of a case. It still fails if it has any other.
+    /// Marks a failed case as accepted if all its failures are accepted. If a part of its run is undecided, the case becomes
+    /// undecided instead.
     pub fn apply_accepted(&self, mut case: Case) -> Case {
         let is_accepted = |names: &Vec<String>| names.iter().any(|name| self.accepted.contains(name));
         if case.status != Status::WRONG || case.failures.is_empty() || !case.failures.iter().all(is_accepted) {
@@ -211,7 +213,7 @@ impl Cases {
         }
     }
 
-    /// Keeps the list from passing. Only the first reason is kept.
+    /// Records a reason why the list cannot pass. Only the first reason is kept.
     pub fn add_doubt(&mut self, error: CliError) {
         self.doubt.get_or_insert(error);
     }
@@ -240,7 +242,7 @@ impl Cases {
         self.all.iter().filter(|case| case.status == status).count()
     }
 
-    /// The number of cases that have passed, or are accepted.
+    /// Returns the number of cases that have passed, or are accepted.
     pub fn count_good(&self) -> usize {
         self.all.iter().filter(|case| case.status.is_good()).count()
     }
@@ -260,7 +262,7 @@ impl Cases {
         }
     }
 
-    /// A case that says whether the list is complete. It gets `message` if so.
+    /// Returns a summary case: undecided if the list has a doubt, and otherwise passed with `message`.
     pub fn summary_case(&self, name: &str, message: &str) -> Case {
         match &self.doubt {
             Some(error) => {
@@ -282,7 +284,8 @@ impl Cases {
         }
     }
 
-    /// The exit code is 1 for a failure, 2 for a wrong command line, and 3 if the list is undecided.
+    /// Converts the conclusion to the command's result. The exit code is 1 for a failure, 2 for a usage error, and 3 if the list is
+    /// undecided.
     pub fn result(&self) -> Result<(), CliError> {
         let error = self.doubt.clone().unwrap_or_else(CliError::quiet);
         match self.conclusion() {

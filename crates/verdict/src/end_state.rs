@@ -13,14 +13,14 @@ use timeline::{Key, ObjectKind, Snapshot, Timeline};
 const PRESENT: &str = "present";
 pub const DELETION: &str = "metadata.deletionTimestamp";
 
-/// Values as texts, by their paths.
+/// Field values as strings, keyed by field path.
 pub type Fields = BTreeMap<String, String>;
 
 /// The objects that a run has had, and their state at its end.
 #[derive(Debug)]
 pub struct EndState {
     last: Snapshot,
-    /// By `KIND/NAME`, with the namespace between them unless that is the default.
+    /// The objects, keyed by `KIND/NAME`, or by `KIND/NAMESPACE/NAME` outside the default namespace.
     pub objects: BTreeMap<String, Object>,
 }
 
@@ -28,7 +28,7 @@ pub struct EndState {
 #[derive(Debug)]
 pub struct Object {
     pub kind: ObjectKind,
-    /// How many were created. One that existed at the start counts, too.
+    /// How many objects with this name were created, including one that existed at the start.
     pub creations: usize,
     pub first_created_ms: u64,
     pub exists: bool,
@@ -39,12 +39,12 @@ pub struct Object {
 }
 
 impl Object {
-    /// Whether this is a deleted pod whose containers are still stopping.
+    /// Returns whether this is a deleted pod whose containers are still stopping.
     pub fn is_stopping(&self) -> bool {
         self.exists && self.kind == ObjectKind::Pod && self.snapshot.is_pod_stopping(&self.key)
     }
 
-    /// Its last version, even if it is gone.
+    /// Returns the object's last version, even if it has been deleted.
     pub fn json(&self) -> Value {
         self.snapshot.json(self.kind, &self.key).unwrap_or_default()
     }
@@ -55,7 +55,7 @@ impl EndState {
         Self::until(timeline, u64::MAX)
     }
 
-    /// The end state as it would be if the run had ended at this time.
+    /// Returns the end state as it would be if the run had ended at this time.
     pub fn until(timeline: &Timeline, until_ms: u64) -> Self {
         let mut end = Self { last: timeline.objects_at(0), objects: BTreeMap::new() };
         for Transition { at_ms, after, changes, .. } in
@@ -84,10 +84,10 @@ impl EndState {
         self.objects.insert(name, Object { kind, creations, first_created_ms, exists: true, key, uid, snapshot });
     }
 
-    /// The objects that match `KIND/NAME`, where a final `*` matches any text. `None` if the kind does not exist.
+    /// Returns the objects that match `KIND/NAME`, where a final `*` matches any text. `None` if the kind does not exist.
     pub fn find(&self, pattern: &str) -> Option<Vec<&Object>> {
         let (word, name) = pattern.split_once('/')?;
-        // The definition of a kind may be gone by now.
+        // The kind's CRD may have been deleted by now.
         let seen = self.objects.values().map(|object| object.kind).find(|kind| kind.word() == word);
         let kind = seen.or_else(|| self.last.kind_named(word))?;
         let wanted = format!("{}/{}", kind.word(), short(name));
@@ -96,7 +96,7 @@ impl EndState {
     }
 }
 
-/// The fields of an object, in a form that a scenario can have: short, and without the values of a Secret.
+/// Returns an object's fields in the form that scenarios use: shortened, and without the values of a Secret.
 pub fn fields(mut object: Value) -> Fields {
     // Some operators append to their conditions. The last of each type is the present one.
     if let Some(conditions) = object.pointer_mut("/status/conditions").and_then(Value::as_array_mut) {

@@ -38,13 +38,13 @@ pub struct Finding {
     pub seen: String,
     /// The expectation and what happened, in one sentence.
     pub sentence: String,
-    /// For an expectation that is met: the parts of it on which the run says nothing.
+    /// For a met expectation: the parts that the run did not test.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub not_covered: Vec<String>,
-    /// Further lines about a miss, such as the end of a log.
+    /// Further lines about an unmet expectation, such as the end of a log.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub details: Vec<String>,
-    /// For a load with a model.
+    /// The verdict on the client history, if the expectation is about a load with a consistency model.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub history: Option<Judged>,
     /// Whether the expectation is about the steady state before the first step.
@@ -65,7 +65,7 @@ pub struct Finding {
     /// Why the expectation is not met.
     #[serde(skip)]
     pub cause: Option<Cause>,
-    /// Why the finding is undecided, after the name of its load or the text of its expectation.
+    /// Why the finding is undecided. The text is prefixed with the load's name, or followed by the expectation's text.
     #[serde(skip)]
     pub undecided_reason: Option<String>,
 }
@@ -75,7 +75,7 @@ impl Finding {
         !self.is_met && !self.is_undecided
     }
 
-    /// Marks the finding as met if the run lacks its period. The search that chose the steps counts such cases.
+    /// Marks the finding as met if the run lacks the period that it refers to. The search that generated the run counts these cases.
     pub(crate) fn excuse_missing_period(&mut self) {
         if self.lacks_period {
             self.is_met = true;
@@ -111,7 +111,7 @@ impl Finding {
         }
     }
 
-    /// The lines below its sentence.
+    /// Returns the detail lines that are printed below the finding's sentence.
     pub fn evidence(&self) -> Vec<String> {
         let of_history = self.history.iter().flat_map(|judged| judged.verdict.evidence.iter().cloned());
         of_history
@@ -120,7 +120,7 @@ impl Finding {
             .collect()
     }
 
-    /// The parts of a met expectation on which the run says nothing.
+    /// Returns the parts of a met expectation that the run did not test.
     pub(crate) fn parts_not_covered(&self) -> Vec<String> {
         let of_history = self.history.iter().flat_map(|judged| &judged.verdict.not_covered);
         of_history.chain(&self.not_covered).filter(|_| self.is_met).cloned().collect()
@@ -195,7 +195,7 @@ pub(crate) fn evaluate(scenario: &Scenario, timeline: &Timeline, checked: &Check
     expectations.iter().map(finding).collect()
 }
 
-/// The kinds of failure that a refuted claim stands for.
+/// Returns the kinds of failure that a refuted claim stands for.
 fn failures(claim: &Claim, history: Option<&Judged>) -> Vec<FailureKind> {
     match (claim, history) {
         (_, Some(Judged { verdict, .. })) => {
@@ -209,7 +209,7 @@ fn failures(claim: &Claim, history: Option<&Judged>) -> Vec<FailureKind> {
     }
 }
 
-/// The snapshots in which a condition of the expectations may have changed.
+/// Returns the snapshots in which a condition of the expectations may have changed.
 fn snapshots_for(expectations: &[Expectation], timeline: &Timeline) -> Vec<(u64, Snapshot)> {
     let conditions: Vec<_> = expectations.iter().filter_map(|one| one.awaited_in(&[one.mode])).collect();
     if conditions.is_empty() {
@@ -222,7 +222,7 @@ fn snapshots_for(expectations: &[Expectation], timeline: &Timeline) -> Vec<(u64,
     transitions.map(|one| (one.at_ms, one.after)).collect()
 }
 
-/// The sentence of a finding. For an expectation that is not met, it begins with what happened.
+/// Returns the sentence of a finding. For an expectation that is not met, it begins with what happened.
 fn sentence(expectation: &Expectation, is_met: bool, seen: &str) -> String {
     match (&expectation.claim, is_met) {
         (Claim::History(load, _), _) => format!("{load}: {seen}"),
@@ -263,7 +263,7 @@ struct Phase {
     cause: Cause,
 }
 
-/// The phases that overlap the windows, each with the start of the overlap.
+/// Returns the phases that overlap the windows, each with the start of the overlap.
 fn phases_within<'a>(windows: &[Span], phases: &'a [Phase]) -> Vec<(u64, &'a Phase)> {
     let mut within = Vec::new();
     for window in windows {
@@ -365,7 +365,7 @@ impl Evaluator<'_> {
         }
     }
 
-    /// Whether an unmet expectation would also be unmet if the run had continued.
+    /// Returns whether an unmet expectation would also be unmet if the run had continued.
     fn is_miss_final(&self, expectation: &Expectation) -> bool {
         let Some(origin_ms) = self.origin_ms(expectation) else { return false };
         let mode = expectation.mode;
@@ -393,7 +393,7 @@ impl Evaluator<'_> {
             }
             Claim::TwoAtOnce => is_over || has_counterexample(&self.phases_of_overlaps()),
             Claim::Measure { measure: Measure::Quantile { permille, .. }, .. } if *permille < 1_000 => is_over,
-            // The other measures only grow, and a comparison changes its result only at its bound.
+            // The other measures never decrease, and a comparison can change its result only at its bound.
             Claim::Measure { measure, comparison, bound } => {
                 let value = self.measure(measure, &windows).map_or(0, |(value, _)| value);
                 let would_meet = |later: u64| comparison.holds(later, *bound) != (mode == Mode::Never);
@@ -415,14 +415,15 @@ impl Evaluator<'_> {
         }
     }
 
-    /// The end of the last step if that has failed, and otherwise the end of the run.
+    /// Returns the time until which the run followed its plan: the end of the last step if that step failed, and otherwise the end
+    /// of the run.
     fn as_planned_until_ms(&self) -> u64 {
         let facts = &self.timeline.facts;
         let failed = facts.steps.last().filter(|step| step.error.is_some());
         failed.map_or(facts.ended_ms, |step| facts.ended_ms.min(step.at_ms + step.took_ms))
     }
 
-    /// The moment from which the times of an expectation count; `None` if its step was not carried out.
+    /// Returns the moment from which the times of an expectation count; `None` if its step was not carried out.
     fn origin_ms(&self, expectation: &Expectation) -> Option<u64> {
         let facts = &self.timeline.facts;
         match expectation.after {
@@ -431,7 +432,7 @@ impl Evaluator<'_> {
         }
     }
 
-    /// How many of a load's acknowledged changes are in the log, and how many were acknowledged.
+    /// Returns how many of a load's acknowledged changes are in the log, and how many were acknowledged.
     fn kept_of_done(&self, load: &str) -> (usize, usize) {
         let logged = self.timeline.log().committed_requests();
         let done: Vec<_> =
@@ -439,14 +440,14 @@ impl Evaluator<'_> {
         (done.iter().filter(|change| logged.contains(&change.request)).count(), done.len())
     }
 
-    /// The periods that an expectation is about, as far as the run has them.
+    /// Returns the periods that an expectation refers to, clipped to the end of the run.
     fn windows(&self, expectation: &Expectation, origin_ms: u64) -> Vec<Span> {
         let end_ms = self.end_ms(expectation) + 1;
         let planned = self.planned_windows(expectation.mode, origin_ms, end_ms).into_iter();
         planned.map(|window| window.start..window.end.min(end_ms)).filter(|window| !window.is_empty()).collect()
     }
 
-    /// The last moment at which the subject of an expectation was observed. The loads end before the final reads.
+    /// Returns the last moment at which the subject of an expectation was observed. The loads end before the final reads.
     fn end_ms(&self, expectation: &Expectation) -> u64 {
         let facts = &self.timeline.facts;
         match (&expectation.claim, facts.loads_ended_ms) {
@@ -455,7 +456,7 @@ impl Evaluator<'_> {
         }
     }
 
-    /// The periods of a mode in a run that lasts until `end_ms`. They may reach beyond that.
+    /// Returns the periods of a mode in a run that lasts until `end_ms`. The periods may extend past `end_ms`.
     fn planned_windows(&self, mode: Mode, origin_ms: u64, end_ms: u64) -> Vec<Span> {
         let facts = &self.timeline.facts;
         let faults = facts.faults.iter().map(|fault| fault.since_ms.max(origin_ms)..fault.until_ms.unwrap_or(end_ms));
@@ -482,7 +483,7 @@ impl Evaluator<'_> {
         // A deletion is awaited for the objects that existed at the start, if any did. New objects may take their names.
         let at_origin =
             at_origin.filter(|snapshot| matches!(condition, Condition::Gone(_)) && condition.has_object_in(snapshot));
-        // These modes ask whether a deletion happens, which it cannot before the first object exists.
+        // These modes ask whether a deletion happens, so snapshots from before the first object existed do not count.
         let is_about_deletion =
             matches!((condition, mode), (Condition::Gone(_), Mode::By(_) | Mode::Ever | Mode::Never));
         let is_early = |(_, snapshot): &(u64, Snapshot)| is_about_deletion && !condition.has_object_in(snapshot);
@@ -560,7 +561,7 @@ impl Evaluator<'_> {
         }
     }
 
-    /// The value of a measure, as a number and as text. A change belongs to the window in which it began.
+    /// Returns the value of a measure, as a number and as text. A change belongs to the window in which it began.
     fn measure(&self, measure: &Measure, windows: &[Span]) -> Option<(u64, String)> {
         let facts = &self.timeline.facts;
         let is_within = |at_ms: u64| windows.iter().any(|window| window.contains(&at_ms));
@@ -609,7 +610,7 @@ mod tests {
 
     use super::*;
 
-    /// A run from 1 s to 11 s. Its step and its fault begin at +2s; two copies run from +4s to +6s.
+    /// Returns a run from 1 s to 11 s. Its step and its fault begin at +2s; two copies run from +4s to +6s.
     fn timeline() -> Timeline {
         let process = |uid, node: &str, since_ms, until_ms| Process {
             pod: "default/web-0".into(),

@@ -40,12 +40,12 @@ impl Conclusion {
         }
     }
 
-    /// Gives the error of a run the exit code of this conclusion: 3 if it is undecided, and 1 otherwise.
+    /// Sets the exit code of `error` for this conclusion: 3 if the run is undecided, and 1 otherwise.
     pub fn with_exit_code(self, error: CliError) -> CliError {
         if self == Self::Undecided { error.undecided() } else { CliError { failure: Failure::Refused, ..error } }
     }
 
-    /// The field `verdict` of `result.json`, which does not tell a failure from an undecided run.
+    /// Returns the `verdict` field of `result.json`, which is `failed` for both wrong and undecided runs.
     pub const fn verdict(self) -> &'static str {
         match self {
             Self::Passed => "passed",
@@ -178,7 +178,7 @@ pub fn judge(scenario: &Scenario, timeline: &Timeline, checked: &Checked) -> Jud
     judgement.with_headline()
 }
 
-/// The scenario of a kept run, and the result of the checkers on its log.
+/// Returns the scenario of a kept run, and the result of the checkers on its log.
 pub fn check_run(timeline: &Timeline) -> Result<(Scenario, Checked), CliError> {
     let scenario = Scenario::parse(&timeline.source, &timeline.picked)
         .map_err(|error| CliError::in_file(&timeline.source.path, error))?;
@@ -197,24 +197,24 @@ impl Judgement {
         self.conclusion
     }
 
-    /// The kinds of the run's failures. Empty unless the conclusion is `Wrong`.
+    /// Returns the kinds of the run's failures. Empty unless the conclusion is `Wrong`.
     pub const fn failures(&self) -> &BTreeSet<FailureKind> {
         &self.failures
     }
 
-    /// The finding of each expectation, and that of Holdfast's checkers.
+    /// Returns the finding of each expectation, and that of Holdfast's checkers.
     pub fn findings(&self) -> impl Iterator<Item = &Finding> {
         self.expectations.iter().chain([&self.checkers])
     }
 
-    /// The refuted findings. Those about client histories come first, because they say most about a program.
+    /// Returns the refuted findings. Those about client histories come first, because they say most about a program.
     pub fn refuted(&self) -> Vec<&Finding> {
         let mut wrong: Vec<_> = self.findings().filter(|one| one.is_wrong()).collect();
         wrong.sort_by_key(|one| one.history.is_none());
         wrong
     }
 
-    /// Why a part of the run is undecided. The doubt remains even if another part has failed.
+    /// Returns why a part of the run is undecided, even if another part has failed.
     pub fn doubt(&self) -> Option<&str> {
         // A rejected step is not expected to hit anything.
         let is_rejected = self.failures.contains(&FailureKind::Rejected);
@@ -226,30 +226,30 @@ impl Judgement {
             .map(String::as_str)
     }
 
-    /// Whether the run is undecided only because a step has not hit its pods.
+    /// Returns whether the run is undecided only because a step has not hit its pods.
     pub(crate) fn lacks_only_hit(&self) -> bool {
         self.conclusion == Conclusion::Undecided
             && self.failure.is_none()
             && self.expectations.iter().all(|one| one.is_met || one.is_about_hit)
     }
 
-    /// The parts on which the run says nothing, although their expectations are met.
+    /// Returns the parts of met expectations that the run did not test.
     pub fn not_covered(&self) -> impl Iterator<Item = String> {
         self.findings().flat_map(Finding::parts_not_covered)
     }
 
-    /// The expectations that an episode of a search cannot decide, because it lacks their periods.
+    /// Returns the expectations that a search episode cannot decide, because it lacks the periods that they refer to.
     pub fn missing_periods(&self) -> BTreeSet<String> {
         self.expectations.iter().filter(|one| one.is_met && one.lacks_period).map(|one| one.text.clone()).collect()
     }
 
-    /// Whether the run has got as far as its steady state.
+    /// Returns whether the run has got as far as its steady state.
     pub fn has_begun(&self) -> bool {
         self.conclusion != Conclusion::NotStarted
             || self.expectations.iter().any(|one| one.is_premise && !one.is_undecided)
     }
 
-    /// Whether a report shows this finding. An aborted run shows none that is met.
+    /// Returns whether a report shows this finding. The report of an aborted run omits met findings.
     pub const fn shows(&self, finding: &Finding) -> bool {
         !(self.is_aborted && finding.is_met)
     }
@@ -266,7 +266,7 @@ impl Judgement {
         changed.with_headline()
     }
 
-    /// The error of a run that has not passed.
+    /// Returns the error of a run that has not passed.
     pub fn error(&self) -> Option<CliError> {
         let missed = self.expectations.iter().filter(|one| !one.is_met);
         let missed: Vec<String> = missed.map(|one| format!("{} ({})", one.text, one.place)).collect();
@@ -311,7 +311,7 @@ impl Judgement {
     }
 }
 
-/// Several expectations may be about one load.
+/// Returns the evidence of each load once, even if several expectations refer to the same load.
 fn evidence(findings: &[Finding]) -> Vec<Evidence> {
     let mut loads = BTreeSet::new();
     let judged = findings.iter().filter_map(|finding| finding.history.as_ref());

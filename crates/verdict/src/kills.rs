@@ -5,13 +5,13 @@ use faults::{Endpoint, Fault, FaultKind};
 use timeline::facts::{CommandExit, Facts, Process};
 use timeline::spans::is_of_user;
 
-/// The largest gap between the recorded times of a fault or a batch, and of the exit that it causes.
+/// The maximum gap between the recorded time of a fault or a log batch and the recorded time of the exit that it causes.
 pub const APART_MS_MAX: u64 = 1_000;
-/// A node is recorded as restarted only when it is up again.
+/// How long after its processes exit a node's restart may be recorded. The restart is recorded only when the node is up again.
 const RESTART_MS_MAX: u64 = 5_000;
 
-/// The processes that exited without a fault, each with its exit time. Only a container that was restarted counts; others
-/// finished, or went with their pods.
+/// Returns the processes that exited without a fault, with their exit times. Only restarted containers count; the others completed,
+/// or were removed with their pods.
 pub(crate) fn own_ends(facts: &Facts) -> impl Iterator<Item = (&Process, u64)> {
     facts.processes.iter().filter(|process| is_of_user(&process.container)).filter_map(|process| {
         let at_ms = process.until_ms.filter(|at_ms| *at_ms >= facts.began_ms)?;
@@ -23,7 +23,7 @@ pub(crate) fn own_ends(facts: &Facts) -> impl Iterator<Item = (&Process, u64)> {
     })
 }
 
-/// The exits of the operator's command during the run that no fault explains.
+/// Returns the exits of the operator's command during the run that no fault explains.
 pub(crate) fn own_exits(facts: &Facts) -> impl Iterator<Item = &CommandExit> {
     facts.command_exits.iter().filter(|exit| {
         let is_its_kill = |fault: &Fault| {
@@ -34,8 +34,8 @@ pub(crate) fn own_exits(facts: &Facts) -> impl Iterator<Item = &CommandExit> {
     })
 }
 
-/// Whether an operator's process may exit by itself. A leader that has lost its lease should exit, and a paused one fails its
-/// probes.
+/// Returns whether a fault excuses the exit of an operator's process. A leader that has lost its lease should exit, and a paused
+/// operator fails its probes.
 pub(crate) fn is_excused_for_operator(facts: &Facts, process: &Process, at_ms: u64) -> bool {
     let has_met =
         |fault: &&Fault| at_ms >= fault.since_ms && fault.until_ms.is_none_or(|until_ms| process.since_ms <= until_ms);
@@ -48,7 +48,7 @@ pub(crate) fn is_excused_for_operator(facts: &Facts, process: &Process, at_ms: u
     })
 }
 
-/// Whether a fault explains the end of a process at this time.
+/// Returns whether a fault explains the end of a process at this time.
 pub fn has_killed(fault: &Fault, process: &Process, at_ms: u64) -> bool {
     let is_its_pod = |target: &Endpoint| matches!(target, Endpoint::Pod { namespace, name } if process.pod == format!("{namespace}/{name}"));
     let is_within = |before_ms: u64, until_ms: u64| {

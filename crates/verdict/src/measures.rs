@@ -13,7 +13,7 @@ use crate::Judgement;
 pub struct Measures {
     /// The time from a fault until the first hold. `None` if no pod was held.
     pub hold_ms: Option<u64>,
-    /// The total time without service of the StatefulSet pod that had most of it. `None` if no such pod was ready at the start.
+    /// The largest total outage of any one StatefulSet pod. `None` if no StatefulSet pod was ready at the start.
     pub outage_ms: Option<u64>,
     /// The total time in which a pod had two running copies.
     pub two_copies_ms: u64,
@@ -45,7 +45,7 @@ impl Measures {
     }
 }
 
-/// The beginning of the fault behind a hold: the last active one that names the node, or else the last active one.
+/// Returns the start of the fault that caused a hold: the latest active fault that targets the node, or else the latest active fault.
 fn silent_since_ms(timeline: &Timeline, node: &str, hold_ms: u64) -> u64 {
     let is_active = |fault: &&Fault| fault.since_ms <= hold_ms && fault.until_ms.is_none_or(|end_ms| hold_ms <= end_ms);
     let names_node = |fault: &Fault| fault.kind.targets().iter().any(|target| target.to_string() == node);
@@ -61,7 +61,10 @@ struct Outages {
     up_since_ms: u64,
 }
 
-/// A pod serves while it is ready, and is neither held nor terminating. The outage of a held pod began with its fault.
+/// Returns the largest total outage of any one StatefulSet pod.
+///
+/// A pod serves while it is ready, and is neither held nor terminating. The outage of a held pod counts from the fault that caused
+/// the hold.
 fn outage_ms(timeline: &Timeline) -> Option<u64> {
     let facts = &timeline.facts;
     let first = timeline.objects_at(facts.began_ms.saturating_sub(1)).pods();
@@ -84,7 +87,7 @@ fn outage_ms(timeline: &Timeline) -> Option<u64> {
     all.iter().map(|(key, own)| own.total_ms + open_ms(key, own).unwrap_or(0)).max()
 }
 
-/// The overlaps of several pods may coincide, and each moment counts once.
+/// Returns the total time in which any pod had two running copies. Simultaneous overlaps of several pods count once.
 fn two_copies_ms(timeline: &Timeline) -> u64 {
     let (mut total_ms, mut counted_ms) = (0, timeline.facts.began_ms);
     for overlap in timeline.overlaps() {

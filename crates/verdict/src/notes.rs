@@ -12,10 +12,10 @@ use timeline::{Key, Pod, Timeline};
 use super::evidence::{Effect, faults};
 use super::kills::own_ends;
 
-/// How many pods that are not ready are explained.
+/// The maximum number of unready pods that the notes explain.
 const EXPLAINED_MAX: usize = 5;
 
-/// A sentence for each container that has ended without a fault, and has come back.
+/// Returns a sentence for each container that has ended without a fault, and has come back.
 pub fn restarts(timeline: &Timeline) -> Vec<String> {
     let Some(recovery) = &timeline.facts.recovery else { return Vec::new() };
     let mut ends = BTreeMap::<_, Vec<String>>::new();
@@ -31,7 +31,7 @@ pub fn restarts(timeline: &Timeline) -> Vec<String> {
     ends.into_iter().map(sentence).collect()
 }
 
-/// A sentence for each pod that has not come back, and that a probe has killed.
+/// Returns a sentence for each pod that has not come back, and that a probe has killed.
 pub fn probe_kills(timeline: &Timeline) -> Vec<String> {
     let sentence = |absent: &timeline::recovery::AbsentPod| {
         let mut ends = own_ends(&timeline.facts).filter(|(process, _)| process.pod == absent.pod);
@@ -47,7 +47,7 @@ pub fn probe_kills(timeline: &Timeline) -> Vec<String> {
     timeline.facts.recovery.iter().flat_map(|recovery| &recovery.absent).filter_map(sentence).collect()
 }
 
-/// A sentence about the first container that exited without a fault. It quotes the agent, which names a failed probe.
+/// Describes the first container that exited without a fault. The text quotes the pod's status message, which names any failed probe.
 pub(crate) fn first_own_end(timeline: &Timeline) -> Option<String> {
     let (process, at_ms) = own_ends(&timeline.facts).min_by_key(|(_, at_ms)| *at_ms)?;
     let (namespace, name) = process.pod.split_once('/')?;
@@ -58,8 +58,8 @@ pub(crate) fn first_own_end(timeline: &Timeline) -> Option<String> {
     Some(format!("container {container} of {pod} ended at {time} without a fault{}", reason.unwrap_or_default()))
 }
 
-/// The notes of a run: faults without an effect, containers that exited by themselves, and pods that were not ready at the start
-/// or at the end.
+/// Returns the notes of a run: faults without an effect, containers that exited by themselves, and pods that were not ready at the
+/// start or at the end.
 pub(crate) fn of_run(timeline: &Timeline, scenario: &Scenario) -> Vec<String> {
     let refused = faults::collect(scenario, timeline)
         .into_iter()
@@ -84,7 +84,7 @@ pub(crate) fn of_run(timeline: &Timeline, scenario: &Scenario) -> Vec<String> {
     notes
 }
 
-/// A sentence about the first file that has replaced another without a sync, before a power loss.
+/// Describes the first file that was renamed over another without being synced before a power loss.
 pub fn unsynced_rename(timeline: &Timeline) -> Option<String> {
     let rename = timeline.facts.disks.iter().find_map(|event| match &event.effect {
         DiskEffect::Loss(loss) => loss.unsynced_rename.as_ref(),
@@ -95,8 +95,8 @@ pub fn unsynced_rename(timeline: &Timeline) -> Option<String> {
     ))
 }
 
-/// A sentence about the first failed Job or pod that has no owner. Such a pod may have failed before the run, because an
-/// installation does not wait for it.
+/// Describes the first failed Job or pod that has no owner. Such a pod may have failed before the run, because an installation does
+/// not wait for it.
 pub fn failed_job(timeline: &Timeline) -> Option<String> {
     // Only the first failed version of a pod counts, because the pod of a Job may become an orphan later.
     let mut failed = BTreeSet::new();
@@ -106,7 +106,7 @@ pub fn failed_job(timeline: &Timeline) -> Option<String> {
     pod.into_iter().chain(timeline.log().failed_job()).min_by_key(|(at_ms, _)| *at_ms).map(|(_, sentence)| sentence)
 }
 
-/// A sentence about a pod, if it has no owner and has failed.
+/// Describes a pod, if it has no owner and has failed.
 pub fn failure_of_bare_pod(pod: &Pod) -> Option<String> {
     let has_failed = pod.has_finished() && pod.status.phase == "Failed" && !pod.is_terminating();
     (has_failed && pod.metadata.owner_references.is_empty())

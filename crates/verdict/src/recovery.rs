@@ -6,10 +6,10 @@ use timeline::facts::seconds;
 use timeline::recovery::{Absence, AbsentPod, Recovery};
 use timeline::spans::short;
 
-/// A container counts as crash-looping after this many failed starts, if they took half of the patience. Some programs exit until
-/// their old lease has expired.
+/// A container counts as crash-looping after this many failed starts, if they span at least half of `patience_ms`. Some programs
+/// keep exiting until their old lease has expired.
 const FAILED_STARTS_MIN: usize = 3;
-/// How many pods get their exit code and their log into a verdict.
+/// The maximum number of pods whose exit code and log lines appear in a verdict.
 const PODS_SHOWN: usize = 3;
 
 /// Decides whether the programs have recovered. A program is stuck if it has shown no progress for `patience_ms`.

@@ -8,8 +8,8 @@ const ENDINGS: [&str; 7] = [".cnf", ".conf", ".cfg", ".ini", ".env", ".propertie
 /// The Galera setting whose value is `USER:PASSWORD`.
 const LOGIN_SETTING: &str = "wsrep_sst_auth";
 
-/// Finds the passwords in a configuration file. If `name` is not that of one, only sections such as `[client]` are searched,
-/// because the text may be a script.
+/// Finds the passwords in a configuration file. If `name` lacks a configuration file extension, the text may be a script, so only
+/// sections such as `[client]` are searched.
 pub fn passwords_in_config(name: &str, text: &str) -> Vec<String> {
     let is_config = ENDINGS.iter().any(|ending| name.ends_with(ending));
     let mut is_in_config = is_config;
@@ -43,7 +43,7 @@ fn is_name(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|one| one.is_alphanumeric() || "_-.".contains(one))
 }
 
-/// The name and the value in a line, without quotes and without a comment.
+/// Returns the name and the value in a line, without quotes and without a comment.
 fn setting(line: &str) -> Option<(&str, &str)> {
     let (name, value) = line.strip_prefix("export ").unwrap_or(line).split_once('=')?;
     let value = value.trim();

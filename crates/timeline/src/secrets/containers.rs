@@ -10,12 +10,12 @@ use super::passwords::{
 use crate::log::{Change, Transition};
 use crate::{ObjectKind, SecretValue, Snapshot, Timeline};
 
-/// The key under which `--public` names a password in a command. A password in a variable has the variable's name as its key.
+/// The key that selects a command-line password in `--public`. For a password in an environment variable, the key is the variable's name.
 pub const COMMAND_KEY: &str = "command";
-/// This variable has `USER/PASSWORD`.
+/// The Neo4j environment variable whose value is `USER/PASSWORD`.
 const LOGIN_OF_NEO4J: &str = "NEO4J_AUTH";
 
-/// The passwords of all containers, probes and hooks within a document, at any depth, so also in a custom object.
+/// Returns the passwords of all containers, probes and hooks within a document, at any depth, so also in a custom object.
 pub fn passwords_in_document(document: &Value) -> Vec<SecretValue> {
     let fields = match document {
         Value::Object(fields) => fields,
@@ -61,12 +61,12 @@ fn passwords_in_variable(name: &str, value: &str) -> Vec<String> {
     passwords_in_script(value)
 }
 
-/// The passwords of the pods and workloads of a snapshot, which a chart or an operator may have made.
+/// Returns the passwords of the pods and workloads of a snapshot, which a chart or an operator may have made.
 pub fn passwords_in_objects(objects: &Snapshot) -> Vec<SecretValue> {
     objects.all_json(has_containers).iter().flat_map(|object| passwords_in_document(&object["spec"])).collect()
 }
 
-/// The passwords of each pod, and of each version of each workload.
+/// Returns the passwords of each pod, and of each version of each workload.
 pub fn passwords_in_log(timeline: &Timeline) -> Vec<SecretValue> {
     let is_wanted = |change: &Change| has_containers(change.kind) && !change.is_bookkeeping;
     let mut pods = BTreeSet::new();

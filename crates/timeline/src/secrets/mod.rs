@@ -22,9 +22,9 @@ use self::spelling::Plain;
 pub const VALUE_BYTES_MIN: usize = 4;
 /// A value with more bytes is searched for line by line, and in base64.
 pub const VALUE_BYTES_MAX: usize = 4_096;
-/// A shorter piece of base64 could belong to another value.
+/// The minimum length of a base64 fragment to search for. A shorter one could belong to another value.
 const PIECE_CHARS_MIN: usize = 6;
-/// The lengths of the lines of `base64` and of `openssl base64`.
+/// The line widths in the output of `base64` and of `openssl base64`.
 const BASE64_WIDTHS: [usize; 2] = [76, 64];
 /// Keywords of JSON and YAML, which are never hidden.
 pub const KEYWORDS: [&str; 3] = ["true", "false", "null"];
@@ -86,7 +86,8 @@ impl Secrets {
         Self { exact: Patterns::new(exact), plain: Patterns::new(plain), readable: BTreeSet::new() }
     }
 
-    /// Replaces each value. Values that overlap are replaced once, as the first and longest of them.
+    /// Replaces each secret value in `text`. Overlapping matches are replaced together, using the match that starts first (the
+    /// longest, on a tie).
     pub fn replace(&self, text: &str, by: impl FnMut(&Found, &str) -> String) -> String {
         replace_places(text, self.find(text), by)
     }
@@ -146,7 +147,7 @@ fn is_within_name(text: &str, place: &Range<usize>) -> bool {
     (continues || follows) && text[place.clone()].chars().all(|one| one.is_ascii_lowercase() || one == '-')
 }
 
-/// The range of a value that is hidden. Quotes at its ends are left, because they may belong to the surrounding text.
+/// Returns the byte range of `value` to hide. Leading and trailing quotes are excluded, because they may belong to the surrounding text.
 pub fn core(value: &[u8]) -> Range<usize> {
     let is_inner = |byte: &u8| !byte.is_ascii_whitespace() && !b"\"'\\".contains(byte);
     match value.iter().position(is_inner).zip(value.iter().rposition(is_inner)) {
@@ -158,8 +159,7 @@ pub fn core(value: &[u8]) -> Range<usize> {
     }
 }
 
-/// The base64 characters that depend only on the value when it is part of a longer text, for each of its three possible
-/// alignments.
+/// Returns the base64 fragments that `value` produces inside any longer text, for each of its three possible byte alignments.
 fn pieces_of_base64(value: &[u8]) -> Vec<String> {
     let mut pieces = Vec::new();
     for offset in 0..3_usize {
@@ -172,7 +172,8 @@ fn pieces_of_base64(value: &[u8]) -> Vec<String> {
     pieces
 }
 
-/// The lines of a long value's base64, with and without a trailing newline. In a log, a timestamp separates them.
+/// Returns the wrapped lines of a long value's base64, encoded with and without a trailing newline. In a log, timestamps separate
+/// these lines.
 fn lines_of_base64(value: &[u8]) -> Vec<String> {
     let mut lines = Vec::new();
     for encoded in [STANDARD.encode(value), STANDARD.encode([value, b"\n"].concat())] {

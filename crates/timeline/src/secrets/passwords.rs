@@ -22,7 +22,7 @@ const MYSQL_CLIENTS: [&str; 2] = ["mysql", "mariadb"];
 /// These clients take `USER:PASSWORD` after `-u` or `--user`.
 const LOGIN_CLIENTS: [&str; 2] = ["curl", "etcdctl"];
 const QUOTES: [char; 2] = ['"', '\''];
-/// The length of the SHA-256 of a password in a rule of Redis.
+/// The length of a password's SHA-256 hash in a Redis ACL rule, in hex digits.
 const HASH_CHARS: usize = 64;
 
 pub fn is_password_name(name: &str) -> bool {
@@ -35,13 +35,13 @@ pub fn is_password_name(name: &str) -> bool {
         && !NEGATIONS.iter().any(|ending| name.ends_with(ending))
 }
 
-/// Whether the text is a placeholder that a template or a shell expands.
+/// Returns whether the text is a placeholder that a template or a shell expands.
 pub fn is_placeholder(text: &str) -> bool {
     let is_variable = |name: &str| name.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'_');
     ["{{", "${", "$("].iter().any(|start| text.starts_with(start)) || text.strip_prefix('$').is_some_and(is_variable)
 }
 
-/// Each string and number of a document, with the names of the fields above it, joined by dots.
+/// Returns each string and number of a document, with the names of the fields above it, joined by dots.
 pub fn leaves(path: &str, document: &Value) -> Vec<(String, String)> {
     let of_field = |(name, field): (&String, &Value)| {
         // In a list of variables, the name is a sibling of the value.
@@ -65,13 +65,13 @@ pub fn leaves(path: &str, document: &Value) -> Vec<(String, String)> {
     }
 }
 
-/// The passwords in a setting whose value is known exactly.
+/// Returns the passwords in a setting whose value is known exactly.
 pub fn passwords_in_setting(name: &str, value: &str) -> Vec<String> {
     // A setting such as `pgpass` names a file.
     let is_path =
         value.starts_with('/') && !["password", "key"].iter().any(|end| name.to_ascii_lowercase().ends_with(end));
     let is_password = is_password_name(name) || name.strip_suffix('s').is_some_and(is_password_name);
-    // No shell reads the value, so `$ecret` is no variable.
+    // No shell expands the value, so `$ecret` is a literal, not a variable.
     let is_literal = !is_placeholder(value) || !value.contains(['{', '(']) && value.contains(char::is_lowercase);
     if is_password && !is_path && is_literal {
         return Vec::from_iter(is_searchable(value).then(|| value.to_owned()));
@@ -86,7 +86,7 @@ pub fn passwords_in_setting(name: &str, value: &str) -> Vec<String> {
     passwords_in(value)
 }
 
-/// The passwords in a text: those of URLs, of rules of Redis, and of settings such as `requirepass`.
+/// Returns the passwords in a text: in URLs, in Redis ACL rules, and in settings such as `requirepass`.
 pub fn passwords_in(text: &str) -> Vec<String> {
     if let Ok(document @ Value::Object(_)) = serde_json::from_str(text) {
         return leaves("", &document).iter().flat_map(|(name, value)| passwords_in_setting(name, value)).collect();
@@ -108,7 +108,7 @@ fn in_urls(line: &str) -> impl Iterator<Item = &str> {
     authorities.filter_map(|authority| Some(authority.rsplit_once('@')?.0.split_once(':')?.1))
 }
 
-/// The password in `USER:PASSWORD@tcp(HOST)/DATABASE`, which Go's driver for MySQL takes.
+/// Returns the password in `USER:PASSWORD@tcp(HOST)/DATABASE`, which Go's driver for MySQL takes.
 fn in_mysql_address(word: &str) -> Option<&str> {
     let (login, _) = ["@tcp(", "@unix(", "@("].iter().find_map(|start| word.rsplit_once(start))?;
     (!login.contains(char::is_whitespace)).then_some(login.split_once(':')?.1)
@@ -118,7 +118,7 @@ pub fn passwords_in_urls(text: &str) -> Vec<String> {
     in_urls(text).filter(|word| is_searchable(word) && !is_placeholder(word)).map(str::to_owned).collect()
 }
 
-/// The passwords in a text such as `host=db password=sesame`, or in the query of a URL.
+/// Returns the passwords in a text such as `host=db password=sesame`, or in the query of a URL.
 pub fn passwords_in_connection_string(text: &str) -> Vec<String> {
     let settings = text.split([' ', '?', '&', ';']).filter_map(|setting| setting.split_once('='));
     let values = settings.filter(|(name, _)| is_password_name(name)).filter_map(|(_, value)| {
@@ -131,7 +131,7 @@ pub fn passwords_in_connection_string(text: &str) -> Vec<String> {
     values.filter(|value| is_literal_word(value)).map(str::to_owned).collect()
 }
 
-/// The passwords in the words of a command, including its script after `-c`.
+/// Returns the passwords in the words of a command, including its script after `-c`.
 pub fn passwords_in_command(words: &[String]) -> Vec<String> {
     let takes_script = |flag: &str| {
         flag.strip_prefix('-').is_some_and(|rest| rest.contains('c') && rest.chars().all(char::is_alphabetic))
@@ -145,7 +145,7 @@ pub fn passwords_in_command(words: &[String]) -> Vec<String> {
     found
 }
 
-/// The passwords in a shell script.
+/// Returns the passwords in a shell script.
 pub fn passwords_in_script(script: &str) -> Vec<String> {
     let mut found = passwords_in_sql(script);
     for line in script.replace("\\\n", " ").lines() {
@@ -170,7 +170,7 @@ fn passwords_in_word(word: &str) -> Vec<String> {
     found
 }
 
-/// The passwords in statements that create or change a user.
+/// Returns the passwords in statements that create or change a user.
 fn passwords_in_sql(text: &str) -> Vec<String> {
     let lower = text.to_ascii_lowercase();
     let starts = [" password '", " identified by '"].into_iter().flat_map(|start| lower.match_indices(start));
@@ -179,7 +179,7 @@ fn passwords_in_sql(text: &str) -> Vec<String> {
     of_users.filter_map(|(at, start)| Some(text[at + start.len()..].split_once('\'')?.0.to_owned())).collect()
 }
 
-/// The passwords after the short flags of well-known clients. In other programs, these flags have other meanings.
+/// Returns the passwords after the short flags of well-known clients. In other programs, these flags have other meanings.
 fn passwords_of_clients<'a>(words: &[&'a str]) -> Vec<&'a str> {
     let arguments_of = |clients: &[&str]| {
         let is_client = |word: &&str| {
@@ -200,7 +200,7 @@ fn passwords_of_clients<'a>(words: &[&'a str]) -> Vec<&'a str> {
     found
 }
 
-/// The passwords that are arguments of one program: after a flag such as `--pass`, or in `CONFIG SET` and `ACL SETUSER` of Redis.
+/// Returns the passwords that are arguments of one program: after a flag such as `--pass`, or in `CONFIG SET` and `ACL SETUSER` of Redis.
 fn passwords_of_arguments(words: &[String]) -> Vec<String> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let has = |wanted: &str| words.iter().any(|word| word.eq_ignore_ascii_case(wanted));
@@ -209,19 +209,19 @@ fn passwords_of_arguments(words: &[String]) -> Vec<String> {
         name.starts_with("--") && !name.contains('=') && is_password_name(name)
             || is_config_set && REDIS_SETTINGS.contains(&name)
     };
-    // The flag may be a switch, before another flag or a redirection.
+    // The flag may take no value, and be followed by another flag or a redirection.
     let is_value = |value: &str| !["-", "<", ">", "2>"].iter().any(|start| value.starts_with(start));
     let after_name = words.windows(2).filter(|pair| is_name(pair[0]) && is_value(pair[1])).map(|pair| pair[1]);
     let of_rule = if has("setuser") { acl_passwords(&words) } else { Vec::new() };
     after_name.chain(of_rule).chain(passwords_of_clients(&words)).map(str::to_owned).collect()
 }
 
-/// Whether a word of a command can be a password, and is no path, variable or template.
+/// Returns whether a word of a command can be a password, and is no path, variable or template.
 pub(crate) fn is_literal_word(word: &str) -> bool {
     is_searchable(word) && !word.starts_with(['/', '`', '$', '{'])
 }
 
-/// Hides the passwords of a file. Those of Redis are hidden even if they are short, or in a comment.
+/// Hides the passwords in a file. Redis passwords are hidden even if they are short or commented out.
 pub fn hide_passwords(text: &str) -> String {
     let mut hidden = String::new();
     let mut end = 0;
@@ -237,13 +237,13 @@ pub fn is_searchable(text: &str) -> bool {
     text.len() >= VALUE_BYTES_MIN && !KEYWORDS.contains(&text)
 }
 
-/// The position of a slice of a text.
+/// Returns the byte offset of `slice` within `text`.
 fn offset(text: &str, slice: &str) -> usize {
     slice.as_ptr().addr() - text.as_ptr().addr()
 }
 
-/// The values that follow names of passwords in a line. The format is unknown, so an unquoted value is returned once for each
-/// possible end.
+/// Returns the values that follow password-like names in a line. The format is unknown, so an unquoted value is returned once for
+/// each place where it could end.
 fn after_names(line: &str) -> Vec<&str> {
     let is_between = |one: char| one.is_whitespace() || matches!(one, '=' | ':' | ',' | ';' | '"' | '\'');
     let mut found = Vec::new();
@@ -279,7 +279,7 @@ fn after_names(line: &str) -> Vec<&str> {
     found
 }
 
-/// The first word of a text, without the quotes around it, and the rest.
+/// Returns the first word of a text, without the quotes around it, and the rest.
 pub(crate) fn first_word(text: &str) -> (&str, &str) {
     let bytes = text.as_bytes();
     let mut at = 1;
@@ -303,7 +303,7 @@ fn words(mut text: &str) -> Vec<&str> {
     words
 }
 
-/// The passwords in a line of a Redis configuration, in order.
+/// Returns the passwords in a line of a Redis configuration, in order.
 pub fn redis_passwords(line: &str) -> Vec<&str> {
     let all = words(line);
     let mut found = match all[..] {
@@ -319,7 +319,7 @@ pub fn redis_passwords(line: &str) -> Vec<&str> {
     found
 }
 
-/// The passwords and their hashes in a rule such as `user ann on >sesame ~*`.
+/// Returns the passwords and their hashes in a rule such as `user ann on >sesame ~*`.
 fn acl_passwords<'a>(words: &[&'a str]) -> Vec<&'a str> {
     let is_start = |word: &&str| ["user", "--user", "setuser"].iter().any(|start| word.eq_ignore_ascii_case(start));
     let Some(start) = words.iter().position(is_start) else { return Vec::new() };

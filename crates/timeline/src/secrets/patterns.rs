@@ -15,7 +15,7 @@ const PREFIX_BYTES_MAX: usize = 32;
 pub(super) struct Patterns {
     /// The values to search for, sorted.
     values: Vec<String>,
-    /// What each of `values` stands for.
+    /// The secret that each entry of `values` represents, at the same index.
     found: Vec<Found>,
     prefixes: OnceLock<AhoCorasick>,
     /// Each value with its bytes reversed, in sorted order.
@@ -32,7 +32,7 @@ impl Patterns {
         self.values.is_empty()
     }
 
-    /// The places of all values, which may overlap.
+    /// Returns the places of all values, which may overlap.
     pub(super) fn find(&self, text: &str) -> Vec<(Range<usize>, &Found)> {
         let automaton = self.prefixes.get_or_init(|| {
             let prefixes = self.values.iter().map(|value| &value.as_bytes()[..value.len().min(PREFIX_BYTES_MAX)]);
@@ -80,7 +80,7 @@ impl Patterns {
     }
 }
 
-/// The length of the longest suffix of `text` that is a prefix of one of the values.
+/// Returns the length of the longest suffix of `text` that is a prefix of one of the values.
 fn overlap(text: &[u8], sorted: &[impl AsRef<[u8]>]) -> Option<usize> {
     (VALUE_BYTES_MIN..=text.len()).rev().find(|length| {
         let end = &text[text.len() - length..];

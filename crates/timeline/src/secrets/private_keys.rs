@@ -3,17 +3,17 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-/// The key under which `--public` names a private key that is in no Secret.
+/// The key that selects, in `--public`, a private key that is not stored in a Secret.
 pub const PRIVATE_KEY: &str = "private-key";
 const BEGIN: &str = "-----BEGIN ";
 const DASHES: &str = "-----";
 /// The beginning of [`BEGIN`] in base64.
 const ENCODED_BEGIN: &str = "LS0tLS1CRUdJTi";
-/// A shorter word is a line of a key only if it has a digit or padding. Examples have words such as `your key here`.
+/// A shorter word counts as a line of a PEM key only if it has a digit or padding. This skips placeholders such as `your key here`.
 const LINE_CHARS_MIN: usize = 16;
 const LAST_LINE_CHARS_MIN: usize = 8;
 
-/// The lines of each private key in a text, and the keys that are in base64 as a whole.
+/// Returns the lines of each PEM private key in a text, and each key that is base64-encoded as a whole.
 pub fn private_keys_in(text: &str) -> Vec<&str> {
     let mut found = Vec::new();
     for block in text.split(BEGIN).skip(1) {

@@ -65,7 +65,7 @@ fn next_character(text: &str) -> Option<(char, &str)> {
     Some(numbered(unescaped).unwrap_or((otherwise, characters.as_str())))
 }
 
-/// The character of escapes such as `%C3%B6`, and the rest.
+/// Decodes a leading percent-encoded character such as `%C3%B6`, and returns it with the remaining text.
 fn percent_encoded(mut text: &str) -> Option<(char, &str)> {
     let mut bytes = Vec::new();
     while bytes.len() < 4 {
@@ -90,7 +90,7 @@ fn percent_byte(mut text: &str) -> Option<(u8, &str)> {
     Some((u8::from_str_radix(digits, 16).ok()?, rest))
 }
 
-/// The character of an escape such as `u0026`, and the rest. JSON writes some characters as two such escapes.
+/// Decodes a numeric escape such as `u0026`, and returns the character with the remaining text. Also handles JSON's surrogate pairs.
 fn numbered(escape: &str) -> Option<(char, &str)> {
     let (first, rest) = number(escape)?;
     if let Some(character) = char::from_u32(first) {

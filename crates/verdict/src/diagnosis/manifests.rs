@@ -19,11 +19,11 @@ pub(super) enum Storage {
     EmptyDir(String),
 }
 
-/// The objects around a server, before the faults.
+/// The objects that configure a database server, as they were before the faults.
 pub(super) struct Manifests {
     pod: Pod,
     container: v1::Container,
-    /// The directories in which the container's image covers a volume.
+    /// The directories in which a `VOLUME` of the container's image hides a mount.
     covered: Vec<PathBuf>,
     /// The ConfigMaps in the pod's namespace.
     config_maps: Vec<v1::ConfigMap>,
@@ -31,7 +31,7 @@ pub(super) struct Manifests {
     custom: Vec<Value>,
 }
 
-/// Whether a volume may outlast its pod. So may a kind of volume that has no field here, such as `nfs`.
+/// Returns whether a volume may outlive its pod. Volume types that `v1::Volume` does not model, such as `nfs`, count as persistent.
 const fn may_be_persistent(volume: &v1::Volume) -> bool {
     volume.empty_dir.is_none()
         && volume.ephemeral.is_none()
@@ -41,7 +41,7 @@ const fn may_be_persistent(volume: &v1::Volume) -> bool {
         && volume.projected.is_none()
 }
 
-/// Whether a line, other than a comment, names a setting. Flags, files and variables spell the name differently.
+/// Returns whether a line, other than a comment, names a setting. Flags, files and variables spell the name differently.
 fn mentions(text: &str, name: &str) -> bool {
     let plain = |text: &str| text.to_lowercase().replace('-', "_");
     let name = plain(name);
@@ -75,8 +75,8 @@ impl Manifests {
         })
     }
 
-    /// Describes where a setting is made. A custom object comes first, since its operator writes all other places; then
-    /// variables, arguments and files.
+    /// Describes where a setting is configured. Custom resources are searched first, because an operator generates the other places
+    /// from them. Variables, arguments and files follow.
     pub(super) fn place_of(&self, setting: &str) -> Option<String> {
         if let Some(object) =
             self.custom.iter().find(|object| mentions(&object["spec"].to_string().replace("\\n", "\n"), setting))
@@ -102,8 +102,8 @@ impl Manifests {
         })
     }
 
-    /// Where the server keeps its data, or `None` if that may be a persistent volume. A server without a sandbox sees
-    /// `own_directories` in place of its mounts.
+    /// Returns the server's non-persistent data location, or `None` if the data may be on a persistent volume. An unsandboxed
+    /// server sees `own_directories` instead of its mount paths.
     pub(super) fn storage(&self, server: &Server, own_directories: &[PathBuf]) -> Option<Storage> {
         let volume = |mount: &v1::VolumeMount| self.pod.spec.volumes.iter().find(|volume| volume.name == mount.name);
         let directory = DIRECTORIES.iter().find_map(|name| server.settings.get(*name)).map(Path::new);

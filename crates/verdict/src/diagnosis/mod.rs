@@ -14,7 +14,7 @@ pub(super) use self::symptoms::shared_volume;
 use super::FailureKind;
 use super::evaluation::Finding;
 
-/// A sentence for each cause.
+/// Returns a sentence for each cause.
 pub(super) fn causes(timeline: &Timeline, findings: &[Finding], failures: &BTreeSet<FailureKind>) -> Vec<String> {
     let judged = findings.iter().filter_map(|one| Some((!one.is_wrong(), one.history.as_ref()?)));
     let Some((_, judged)) = judged.min_by_key(|(is_right, _)| *is_right).filter(|_| !failures.is_empty()) else {

@@ -33,7 +33,7 @@ const RULES: [Rule; 16] = [
     Rule::Other(|seen| Vec::from_iter(storage(seen))),
     Rule::Setting {
         name: "appendonly",
-        // A server that is stopped writes a snapshot, if it makes any.
+        // On a graceful shutdown, Redis writes a snapshot unless `save` is empty.
         explains: |seen, value| {
             let forgets = seen.end >= Some(End::Killed) || seen.end == Some(End::Stopped) && seen.is("save", "");
             value == "no" && forgets && seen.has_lost_own_data()
@@ -95,7 +95,7 @@ const RULES: [Rule; 16] = [
     },
     Rule::Setting {
         name: "sync_binlog",
-        // The recovery rolls back what the binary log lacks, and a replica may have read more of that log than is left.
+        // Crash recovery rolls back transactions that the binary log lacks, and a replica may already have read the lost part of that log.
         explains: |seen, value| {
             let has_split = seen.has_broken_replica && seen.end == Some(End::PowerLoss);
             value != "1" && seen.is("log_bin", "ON") && (has_split || seen.met(Hazard::PowerLoss))
@@ -127,15 +127,15 @@ impl Symptoms {
         self.server.settings.get(setting).is_some_and(|given| given == value)
     }
 
-    /// Whether the lost writes were missing on the disk of the server that acknowledged them. After a failover, that disk is read
-    /// only if all servers have ended, or the replicas have copied it.
+    /// Returns whether the lost writes were missing on the disk of the server that acknowledged them. After a failover, that disk
+    /// is read only if all servers have ended, or the replicas have copied it.
     const fn has_lost_own_data(&self) -> bool {
         self.has_lost_writes
             && !self.has_lost_claim
             && (!self.has_failover || self.have_all_ended || self.is_total_loss)
     }
 
-    /// Whether writes were lost in this way.
+    /// Returns whether writes were lost through `hazard`.
     fn met(&self, hazard: Hazard) -> bool {
         match hazard {
             Hazard::Crash => self.end >= Some(End::Killed) && self.has_lost_own_data(),

@@ -22,14 +22,14 @@ const BEFORE_MS: u64 = 3_000;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Symptoms {
     pub(super) server: Server,
-    /// For each setting that the manifests make, where they make it.
+    /// Maps each setting that the manifests configure to the place that configures it.
     pub(super) places: BTreeMap<String, String>,
     pub(super) has_lost_writes: bool,
     /// Whether even the oldest write is lost, which means that a server came back empty.
     pub(super) is_total_loss: bool,
-    /// Whether a replica differs for good, or no longer follows.
+    /// Whether a replica has diverged permanently, or has stopped replicating.
     pub(super) has_broken_replica: bool,
-    /// The most abrupt end of a server whose writes are lost, or else of an initial primary.
+    /// The most abrupt exit among the servers that lost writes. If none is known to have lost writes, the initial primaries are used.
     pub(super) end: Option<End>,
     /// Whether the pod of a server that lost writes was deleted, which also deletes its emptyDir volumes.
     pub(super) is_replaced: bool,
@@ -91,7 +91,7 @@ impl Symptoms {
                 && process.until_ms.is_none_or(|at_ms| at_ms >= facts.began_ms)
         };
         let servers = || facts.processes.iter().filter(is_server);
-        // The next pod of a Deployment has another name, but is no replica.
+        // A Deployment's replacement pod has a new name, but its takeover is not a failover to a replica.
         let first_pods: BTreeSet<&str> =
             servers().filter(|process| process.since_ms <= facts.began_ms).map(|process| short(&process.pod)).collect();
         let successor =
@@ -106,7 +106,7 @@ impl Symptoms {
         let mut cut_off =
             facts.faults.iter().filter(|fault| is_cut(&fault.kind)).flat_map(|fault| touched_pods(fault, facts));
         let absent = || facts.recovery.iter().flat_map(|recovery| &recovery.absent);
-        // The writes that are missing after a failover were lost by then.
+        // After a failover, only a kill up to the new primary's first write can explain the lost writes.
         let explains = |killer: Killer, pod: &str, at_ms: u64| {
             failures.contains(&FailureKind::Unexpected)
                 // A probe also kills a program that would never become ready.
@@ -149,7 +149,7 @@ impl Symptoms {
     }
 }
 
-/// The acknowledged writes, in the order of their acknowledgements.
+/// Returns the acknowledged writes, in the order of their acknowledgements.
 fn acknowledged<'a>(history: &'a LoadHistory, verdict: &Verdict) -> Vec<Write<'a>> {
     let mut open = BTreeMap::<String, (usize, &Entry)>::new();
     let mut writes = Vec::new();
@@ -184,7 +184,7 @@ fn end_of(timeline: &Timeline, process: &Process) -> Option<End> {
         return Some(End::PowerLoss);
     }
     let end = timeline.log().end_of(process);
-    // A failed probe stops a container as a deletion does.
+    // A failed probe stops a container gracefully, like a deletion.
     let was_stopped = matches!(end.killer, Some(Killer::LivenessProbe | Killer::StartupProbe))
         || timeline.log().deletions().contains_key(&process.uid);
     Some(if was_stopped && !has_fault && !end.was_killed_in_stop { End::Stopped } else { End::Killed })
@@ -208,7 +208,7 @@ fn two_primaries(
     ))
 }
 
-/// A sentence about the first rollout in which the old pod and the new one had the same volume.
+/// Describes the first rollout in which the old pod and the new one had the same volume.
 pub(crate) fn shared_volume(timeline: &Timeline) -> Option<String> {
     let forced = &timeline.log().scheduler_facts().declared_dead;
     let overlaps = timeline.overlaps();

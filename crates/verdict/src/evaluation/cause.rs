@@ -16,30 +16,30 @@ pub enum Cause {
     NoObject,
     /// A condition was false, for the reason that `why` gives.
     State(Option<&'static str>),
-    /// The count of the objects or of their creations is wrong, or the fields with these paths differ.
+    /// The number of objects or of creations is wrong, or the fields in `paths` have unexpected values.
     Object {
         count: Ordering,
         has_other_creations: bool,
         paths: Vec<String>,
     },
-    /// The gravest anomaly of transactions.
+    /// The most severe transaction anomaly.
     Anomaly(String),
-    /// A step has failed, or an operator has not come to rest.
+    /// A step failed, or an operator did not become idle.
     Message(String),
-    /// This checker has found a broken promise.
+    /// The named checker found a violation of a Holdfast invariant.
     Checker(&'static str),
 }
 
 impl Cause {
-    /// The cause for an error that a kept run stores only as a sentence. Words with digits are dropped, because they vary between
-    /// runs.
+    /// Returns the cause for an error that a kept run stores only as a sentence. Words with digits are dropped, because they vary
+    /// between runs.
     fn of_stored_sentence(sentence: &str) -> Self {
         Self::Message(sentence.split(' ').filter(|word| !word.contains(char::is_numeric)).collect())
     }
 }
 
 impl Evaluator<'_> {
-    /// Why an expectation is not met. `history` is the verdict on its load, if it has one.
+    /// Returns why an expectation is not met. `history` is the verdict on its load, if it has one.
     pub(super) fn cause(&self, expectation: &Expectation, history: Option<&Judged>) -> Cause {
         if let Some(judged) = history {
             return judged.verdict.anomalies.first().cloned().map_or(Cause::Claim, Cause::Anomaly);

@@ -32,7 +32,7 @@ impl Evaluator<'_> {
         }
     }
 
-    /// Why the run says nothing about an expectation.
+    /// Returns the reason why the run cannot decide an expectation, if there is one.
     fn undecided_reason(&self, expectation: &Expectation, is_met: bool, windows: &[Span]) -> Option<String> {
         let lacks_log = self.timeline.facts.lacks_first_batches;
         let is_steady = matches!(expectation.mode, Mode::SteadyBefore | Mode::SteadyAfter);
@@ -73,7 +73,7 @@ impl Evaluator<'_> {
                 }
             }
             Claim::Measure { measure: Measure::Count { load, is_done }, .. } if is_met => {
-                // A client that waits all the time shows that no change succeeds, but not that none fails.
+                // A request that is still pending when the window starts is evidence that no change succeeded, but not that none failed.
                 let is_waiting = |change: &Change| {
                     let lasts = |window: &Span| (change.at_ms..=change.at_ms + change.took_ms).contains(&window.start);
                     *is_done && change.load == *load && windows.iter().any(lasts)
@@ -99,13 +99,14 @@ impl Evaluator<'_> {
         let last = self.snapshots.last().map(|(_, snapshot)| snapshot);
         match condition.objects().zip(last).and_then(|(objects, snapshot)| objects.unknown_kind(snapshot)) {
             Some(word) => Some(format!("the cluster has no kind {word:?}")),
-            // The setup may have deleted it.
+            // The setup may have deleted the object.
             None if is_steady => None,
             None => Some("no such object existed during the run".to_owned()),
         }
     }
 
-    /// A sentence about an object that is named beside others, and never existed. The condition could not become true then.
+    /// Describes an object that the condition names along with others, but that never existed. Without it, the condition could not
+    /// become true.
     fn absent_object(&self, condition: &Condition) -> Option<String> {
         let Condition::Met { objects, .. } = condition else { return None };
         let named = objects.find(&self.snapshots.last()?.1).into_iter().filter(|target| target.uid.is_none());
@@ -119,7 +120,7 @@ impl Evaluator<'_> {
         Some(format!("{kind}/{} did not exist during the run", key.name))
     }
 
-    /// Each snapshot that overlaps these windows, with the length of the overlap.
+    /// Returns each snapshot that overlaps these windows, with the length of the overlap.
     fn snapshots_within(&self, windows: &[Span]) -> impl Iterator<Item = (&Snapshot, u64)> {
         let ends = self.snapshots.iter().skip(1).map(|(at_ms, _)| *at_ms).chain([u64::MAX]);
         self.snapshots.iter().zip(ends).filter_map(move |((since_ms, snapshot), until_ms)| {
@@ -129,7 +130,7 @@ impl Evaluator<'_> {
         })
     }
 
-    /// A sentence about how long a status condition was stale, that is, set for an earlier generation.
+    /// Describes how long a status condition was stale, that is, set for an earlier generation.
     fn stale_time(&self, condition: &Condition, windows: &[Span]) -> Option<String> {
         let Condition::Met { objects, wanted, .. } = condition else { return None };
         let is_stale = |(snapshot, _): &(&Snapshot, u64)| {
@@ -139,14 +140,15 @@ impl Evaluator<'_> {
         (total_ms > 0).then(|| format!("{}, in which the condition was of an earlier generation", seconds(total_ms)))
     }
 
-    /// A sentence about a condition that was already true before its step could have an effect.
+    /// Describes a condition that was already true before its step could have an effect.
     fn early_truth(&self, condition: &Condition, mode: Mode, origin_ms: u64) -> Option<String> {
         let phases = self.phases_of(condition, mode, origin_ms);
         let before = phases.iter().rev().find(|phase| phase.since_ms < origin_ms)?;
         before.is_true.then(|| "the effect of its step, because the condition was true before it".to_owned())
     }
 
-    /// A sentence about one object that met a condition, when the expectation only says that never all of them do.
+    /// Describes an object that met the condition on its own. A `never` expectation misses this, because it only forbids all
+    /// objects meeting the condition at once.
     fn lone_object(&self, condition: &Condition, windows: &[Span]) -> Option<String> {
         let Condition::Met { objects, wanted, .. } = condition else { return None };
         let Target { kind, key, .. } = self.snapshots_within(windows).find_map(|(snapshot, _)| {
@@ -156,7 +158,7 @@ impl Evaluator<'_> {
         Some(format!("the condition is about all its objects at once, and {kind}/{} has met it alone", key.name))
     }
 
-    /// The parts of an expectation that is met on which the run says nothing.
+    /// Returns the parts of a met expectation that the run did not test.
     fn not_covered(&self, expectation: &Expectation, origin_ms: u64, windows: &[Span]) -> Vec<String> {
         let facts = &self.timeline.facts;
         let mut parts = Vec::new();
@@ -210,7 +212,7 @@ impl Evaluator<'_> {
                 (!facts.changes.iter().any(is_later))
                     .then(|| "no change was acknowledged from the first fault on".to_owned())
             }
-            // The verdict on a load names each fault that has met nothing.
+            // With a client history, the load's verdict already lists each fault that had no effect.
             Claim::Recovers if facts.histories.is_empty() => {
                 let has_effect =
                     faults::collect(self.scenario, self.timeline).iter().any(|fault| fault.effect.is_certain());
@@ -225,7 +227,7 @@ impl Evaluator<'_> {
         parts
     }
 
-    /// A sentence about a condition or a field that no object ever had. Its name may have a typo.
+    /// Describes a condition or a field that no object ever had. Its name may have a typo.
     fn absent_field(&self, condition: &Condition) -> Option<String> {
         let Condition::Met { objects, wanted, .. } = condition else { return None };
         let what = condition.awaited_field()?;
@@ -235,7 +237,7 @@ impl Evaluator<'_> {
         (!is_known).then(|| format!("no object has ever had {what}"))
     }
 
-    /// The changes of a load that began in these periods.
+    /// Returns the changes of a load that began in these periods.
     pub(super) fn changes_within(&self, load: &str, windows: &[Span]) -> Vec<&Change> {
         let is_within =
             |change: &&Change| change.load == load && windows.iter().any(|window| window.contains(&change.at_ms));

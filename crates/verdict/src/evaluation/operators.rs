@@ -16,7 +16,7 @@ impl Evaluator<'_> {
         self.end_state.get_or_init(|| EndState::from_timeline(self.timeline))
     }
 
-    /// `None` if there is no such kind.
+    /// Returns the objects that match the claim, or `None` if their kind does not exist.
     pub(super) fn objects_of(&self, claim: &ObjectClaim) -> Option<Vec<&Object>> {
         self.end_state().find(&claim.object)
     }
@@ -64,7 +64,7 @@ impl Evaluator<'_> {
         )
     }
 
-    /// The request that the fault of the step in this line has hit, or the reason why there is none.
+    /// Describes the request that was hit by the fault of the step on `line`. The error says why no request was hit.
     pub(super) fn hit_of(&self, line: u64) -> Result<String, String> {
         let facts = &self.timeline.facts;
         let by = format!(", line {line}");
@@ -96,7 +96,7 @@ impl Evaluator<'_> {
     }
 }
 
-/// How the objects differ from the claim, if they do.
+/// Returns how the objects differ from the claim, if they do.
 fn refutation(claim: &ObjectClaim, objects: &[&Object]) -> Option<(String, Cause)> {
     let present: Vec<_> = objects.iter().filter(|object| object.exists).collect();
     let creations: usize = objects.iter().map(|object| object.creations).sum();

@@ -14,12 +14,12 @@ use timeline::{Key, ObjectKind, Pod};
 use super::Evaluator;
 use crate::evidence::{Evidence, FaultEvidence, faults};
 
-/// The pods that a step was to hit.
+/// The target pods of a step, split into those that it hit and those that it missed.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Hits {
     hit: BTreeSet<String>,
     spared: BTreeSet<String>,
-    /// Whether the step is meant for all of them, as a rollout is.
+    /// Whether the step should hit all target pods, as a rollout should.
     is_for_all: bool,
 }
 
@@ -35,7 +35,7 @@ impl Hits {
 }
 
 impl Evaluator<'_> {
-    /// What the run has observed for a requirement, or why that is too little.
+    /// Describes the run's evidence for a requirement. The error says why the evidence is insufficient.
     pub(super) fn observe(&self, requirement: &Requirement) -> Result<String, String> {
         match requirement {
             Requirement::RequestHit(line) => self.hit_of(*line),
@@ -78,7 +78,7 @@ impl Evaluator<'_> {
         }
     }
 
-    /// A sentence about the pods that a rollout has not replaced.
+    /// Describes the pods that a rollout has not replaced.
     pub(super) fn spared_pods(&self, step: usize, pods: &Pods) -> Option<String> {
         let hits = self.hits(step, pods).ok().filter(|hits| hits.is_for_all && !hits.spared.is_empty())?;
         Some(format!("these pods were not replaced: {}", some_names(hits.spared)))
@@ -88,7 +88,7 @@ impl Evaluator<'_> {
         let done =
             self.timeline.facts.steps.iter().find(|done| done.index == step).ok_or("its step was not executed")?;
         let selector = Selector::parse(&pods.selector).map_err(|error| error.to_string())?;
-        // The step itself may have removed them.
+        // Select the pods just before the step, because the step may have deleted them.
         let objects = self.timeline.objects_at(done.at_ms.saturating_sub(1));
         let selected = objects.select_pods(&pods.namespace, &selector).iter().map(Pod::short_name).collect();
         Ok(Hits::new(selected, &faults::collect(self.scenario, self.timeline), self.scenario.steps[step].place.line))

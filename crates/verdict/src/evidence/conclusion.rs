@@ -13,7 +13,7 @@ use super::{Effect, Evidence, FaultEvidence, Writes};
 
 pub const NO_FAULT: &str = "no fault was injected";
 
-/// Fewer acknowledged operations rarely show an anomaly, even in a program that is full of them.
+/// With fewer acknowledged operations, a history rarely shows an anomaly, even if the program is very buggy.
 const OPERATIONS_MIN: usize = 20;
 
 /// A piece of evidence that is missing.

@@ -41,13 +41,13 @@ pub struct FaultEvidence {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Effect {
-    /// Its step has failed each time.
+    /// The fault's step failed on every attempt.
     #[default]
     Refused,
     NoPod,
     /// The fault's amount changes nothing, such as a delay of 0 ms.
     NoAmount,
-    /// Pods share a network, so a fault of links cannot reach them.
+    /// The pods share one network, so a link fault cannot affect them.
     NoNetwork,
     NoEnd,
     NoPacket,
@@ -68,7 +68,7 @@ pub enum Effect {
     UnreadDamage,
     DamagedFile,
     RanProcess,
-    /// A client wrote while the volume was full or failing. Only runs that lack the record of rejections have it.
+    /// A client wrote while the volume was full or failing. Used only for older runs that did not record rejected operations.
     MetWrite,
     RejectedOperation,
     DelayedSync,
@@ -80,7 +80,7 @@ pub enum Effect {
 }
 
 impl Effect {
-    /// Whether the fault has had an effect, or may have had one.
+    /// Returns whether the fault has had an effect, or may have had one.
     pub fn is_possible(self) -> bool {
         self >= Self::Uncounted
     }
@@ -124,7 +124,7 @@ impl fmt::Display for Effect {
 }
 
 impl FaultEvidence {
-    /// Such as `the crash of line 7`.
+    /// Returns a name for messages, such as `the crash of line 7`.
     pub fn name(&self) -> String {
         let noun = match self.verb {
             "delete" => "deletion",
@@ -149,7 +149,7 @@ impl FaultEvidence {
     }
 }
 
-/// The evidence of all faults and deletions of a run, in the order of their steps. Those without a step come last.
+/// Returns the evidence of all faults and deletions of a run, in the order of their steps. Those without a step come last.
 pub fn collect(scenario: &Scenario, timeline: &Timeline) -> Vec<FaultEvidence> {
     let facts = &timeline.facts;
     let done = || facts.steps.iter().filter_map(|done| Some((scenario.steps.get(done.index)?, done)));
@@ -207,8 +207,8 @@ pub fn collect(scenario: &Scenario, timeline: &Timeline) -> Vec<FaultEvidence> {
         .collect()
 }
 
-/// The indexes of the steps that may have caused a deletion. A rollout or a scaling goes on after its step, but a deletion during a later
-/// step belongs to that step alone.
+/// Returns the indexes of the steps that may have caused a deletion. A rollout or scaling continues after its step ends, but a
+/// deletion during a later step is attributed only to the later step.
 fn authors_of_deletion<'a>(steps: impl Iterator<Item = (&'a Step, &'a StepDone)>, at_ms: u64) -> Vec<usize> {
     let begun = steps.filter(|(step, done)| step.action.injection().is_none() && done.at_ms <= at_ms + APART_MS_MAX);
     let (rollouts, mut others): (Vec<_>, Vec<_>) =
@@ -220,7 +220,7 @@ fn authors_of_deletion<'a>(steps: impl Iterator<Item = (&'a Step, &'a StepDone)>
     rollouts.chain(&others).map(|(_, done)| done.index).collect()
 }
 
-/// The verb of a step that is meant to disturb something.
+/// Returns the verb of a disruptive step, or `None` for any other step.
 fn verb_of(step: &Step, all: &[Step]) -> Option<&'static str> {
     let Some(injection) = step.action.injection() else {
         let is_of_pods = |word: &String| matches!(word.split('/').next(), Some("pod" | "pods" | "po"));
@@ -238,7 +238,7 @@ fn verb_of(step: &Step, all: &[Step]) -> Option<&'static str> {
     (!is_remedy).then(|| injection.verb())
 }
 
-/// Each deletion of a pod that has ended a process, with one such process.
+/// Returns each deletion of a pod that has ended a process, with one such process.
 fn deletions(timeline: &Timeline) -> Vec<(u64, &Process)> {
     let facts = &timeline.facts;
     let was_running = |uid: u64, at_ms: u64| {
@@ -321,7 +321,7 @@ fn effect_of(fault: &Fault, facts: &Facts) -> Effect {
     }
 }
 
-/// The effect of a full or failing volume.
+/// Returns the effect of a full or failing volume.
 fn rejection_effect(fault: &Fault, facts: &Facts) -> Effect {
     let mut counts = Vec::new();
     for event in facts.disks.iter().filter(|event| event.is_from(fault)) {
@@ -343,12 +343,12 @@ fn rejection_effect(fault: &Fault, facts: &Facts) -> Effect {
     }
 }
 
-/// Whether the fault is a power loss with `--torn` in which no volume lost data.
+/// Returns whether the fault is a power loss with `--torn` in which no volume lost data.
 fn has_torn_nothing(fault: &Fault, facts: &Facts) -> bool {
     if facts.lacks_rejections || !matches!(fault.kind, FaultKind::PowerLoss { .. }) {
         return false;
     }
-    // The losses of `--after` have the ID of the fault that has waited, so they are matched by their time.
+    // A loss from `--after` carries the ID of the fault that waited for the file operation, so match losses by time instead of by ID.
     let lost_files = facts.disks.iter().filter_map(|event| match &event.effect {
         DiskEffect::Loss(loss) if event.at_ms == fault.since_ms && loss.torn_seed.is_some() => Some(loss.file_count),
         _ => None,
@@ -371,7 +371,7 @@ fn touched_processes<'a>(fault: &Fault, facts: &'a Facts) -> impl Iterator<Item 
     })
 }
 
-/// `NAMESPACE/NAME` of the pods that ran under a fault, or were killed by it.
+/// Returns `NAMESPACE/NAME` of the pods that ran under a fault, or were killed by it.
 pub fn touched_pods<'a>(fault: &Fault, facts: &'a Facts) -> BTreeSet<&'a str> {
     let is_unused = matches!(fault.kind, FaultKind::OfPort { .. }) && effect_of(fault, facts) == Effect::NoPacket;
     touched_processes(fault, facts).filter(|_| !is_unused).map(|process| process.pod.as_str()).collect()
@@ -403,7 +403,7 @@ mod tests {
         }
     }
 
-    /// The fault of line 1 lasts from 100 to 200, and `db-0` runs on n1.
+    /// Returns the fault of line 1 lasts from 100 to 200, and `db-0` runs on n1.
     fn facts(kind: FaultKind) -> Facts {
         let process =
             serde_json::json!({"pod": "default/db-0", "uid": 1, "node": "n1", "container": "main", "sinceMs": 0});
@@ -455,7 +455,7 @@ mod tests {
         }
     }
 
-    /// The effect of a fault during which a client wrote and the process ended: in a new run, and in one of an earlier release.
+    /// Returns the effect of a fault during which a client wrote and the process ended: in a new run, and in one of an earlier release.
     fn effects_with_disks(kind: FaultKind, disks: Vec<DiskEffect>) -> [Effect; 2] {
         let mut facts = facts(kind);
         facts.processes[0].until_ms = Some(150);

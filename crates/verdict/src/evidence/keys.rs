@@ -32,16 +32,16 @@ pub(super) fn overwritten(history: &LoadHistory, timeline: &Timeline, pods: &[Po
     keys.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-/// The keys that were written around a deletion. In a Deployment, a pod with a new name takes over then, so any of those writes
-/// may be its first.
+/// Returns the keys that were written around a deletion. A Deployment's replacement pod has a new name, and any of these writes may
+/// be the first that it served.
 fn written_around(operations: &[(u64, Function, u64)], deleted_ms: u64) -> Vec<u64> {
     let near = deleted_ms.saturating_sub(APART_MS_MAX)..deleted_ms + APART_MS_MAX;
     let writes = operations.iter().filter(|(at_ms, function, _)| *function == Function::Write && near.contains(at_ms));
     writes.map(|(.., key)| *key).chain(written_first(operations, &(near.end..near.end))).collect()
 }
 
-/// The keys that had a value before an outage, and were written after it before being read. Each operation has the time of its
-/// response.
+/// Returns the keys that had a value before an outage, and were written after it before being read. Each operation has the time of
+/// its response.
 fn written_first(operations: &[(u64, Function, u64)], outage: &Span) -> Vec<u64> {
     let (earlier, later) = operations.split_at(operations.partition_point(|(at_ms, ..)| *at_ms < outage.start));
     let mut unseen: BTreeSet<u64> =

@@ -77,7 +77,7 @@ impl Evidence {
         }
     }
 
-    /// The pods whose clients had no answer before the first fault.
+    /// Returns the pods whose clients had no answer before the first fault.
     pub fn silent_pods(&self) -> Vec<&str> {
         self.pods_where(|pod| pod.has_answered == Some(false))
     }

@@ -33,7 +33,7 @@ struct Answers<'a> {
     servers: BTreeSet<&'a str>,
     /// The pods whose clients were served by another pod.
     mere_clients: BTreeSet<&'a str>,
-    /// The first key of each final read. `answered_reads` has the same for the reads that each pod answered.
+    /// The first key of each final read. `answered_reads` holds these keys per pod, for the final reads that the pod served.
     final_reads: BTreeSet<Option<u64>>,
     answered_reads: BTreeMap<&'a str, BTreeSet<Option<u64>>>,
 }
@@ -64,7 +64,7 @@ impl<'a> Answers<'a> {
     }
 }
 
-/// The short name of the pod in which an operation ran. A pod that was made for the load has a name such as `client on n1`.
+/// Returns the short name of the pod in which an operation ran. A pod that was made for the load has a name such as `client on n1`.
 fn client_of<'a>(history: &'a LoadHistory, entry: &'a Entry) -> Option<&'a str> {
     if history.pods.is_empty() {
         entry.client.as_str()?.split(" #").next()?.split(" reader").next()
@@ -73,17 +73,17 @@ fn client_of<'a>(history: &'a LoadHistory, entry: &'a Entry) -> Option<&'a str> 
     }
 }
 
-/// The pods that have had a process, by their short names.
+/// Returns the pods that have had a process, by their short names.
 fn known_pods(timeline: &Timeline) -> BTreeSet<&str> {
     timeline.facts.processes.iter().map(|process| short(&process.pod)).collect()
 }
 
-/// The pods that should run, by their short names.
+/// Returns the pods that should run, by their short names.
 fn remaining_pods(objects: &Snapshot) -> BTreeMap<String, Pod> {
     objects.pods().into_iter().filter(|pod| !pod.has_finished()).map(|pod| (pod.short_name(), pod)).collect()
 }
 
-/// The pods that no longer exist, and whose data is therefore gone for good.
+/// Returns the pods that no longer exist, and whose data is therefore gone for good.
 pub(crate) fn removed_servers(timeline: &Timeline) -> Vec<&str> {
     let remaining = remaining_pods(&timeline.last_objects());
     // A pod of a StatefulSet may only be waiting for its predecessor. Its claim still has the data.
@@ -99,8 +99,8 @@ pub(crate) fn removed_servers(timeline: &Timeline) -> Vec<&str> {
     known_pods(timeline).into_iter().filter(|name| !remaining.contains_key(*name) && !is_awaited(name)).collect()
 }
 
-/// The evidence about each pod of a load. `first_ms` is the start of the first fault. `is_remote` says that the clients connect
-/// to other pods.
+/// Returns the evidence about each pod of a load. `first_ms` is the start of the first fault. `is_remote` says that the clients
+/// connect to other pods.
 pub(super) fn collect(
     history: &LoadHistory,
     timeline: &Timeline,
@@ -122,7 +122,7 @@ pub(super) fn collect(
     let answers = Answers::collect(history, &known_pods(timeline), is_remote);
 
     let hit = faults.iter().flat_map(|fault| &fault.pods).map(String::as_str);
-    // The server of a remote client may be any pod, and the client's own pod may be a mere tool.
+    // A remote client may connect to any pod, and the client's own pod may hold no data.
     let hit = hit.filter(|name| has_state(name) || is_remote && !clients.is_empty() && !clients.contains(name));
     let hosts = clients.iter().copied().filter(|name| !is_remote || has_state(name));
     let presumed = hosts.chain(hit).filter(|name| !answers.mere_clients.contains(name));

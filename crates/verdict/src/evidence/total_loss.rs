@@ -5,10 +5,10 @@ use timeline::facts::LoadHistory;
 
 use super::Evidence;
 
-/// The writes of several clients that begin within this time may be on either side of the loss.
+/// Writes that begin within this time of each other count as concurrent: either may have been executed before or after the loss.
 const CONCURRENT_MS: u64 = 1_000;
 
-/// Whether the one fault of a run has cost all acknowledged writes from before it, and none from after it.
+/// Returns whether the run has exactly one fault, and lost all acknowledged writes from before that fault but none from after it.
 pub(crate) fn is_total_loss(recorded: &LoadHistory, history: &History, verdict: &Verdict, evidence: &Evidence) -> bool {
     let periods: Vec<_> = evidence.faults.iter().filter_map(|fault| fault.period.as_ref()).collect();
     let ([period], true) = (periods.as_slice(), verdict.is_only_loss) else { return false };
@@ -20,7 +20,7 @@ pub(crate) fn is_total_loss(recorded: &LoadHistory, history: &History, verdict: 
     is_prefix_lost(&writes.collect::<Vec<_>>(), period.start)
 }
 
-/// Whether exactly the writes before the fault are lost. Each write is given as its time, and whether it is lost.
+/// Returns whether exactly the writes before the fault are lost. Each write is given as its time, and whether it is lost.
 fn is_prefix_lost(writes: &[(u64, bool)], fault_ms: u64) -> bool {
     let times = |is_lost: bool| writes.iter().filter(move |write| write.1 == is_lost).map(|write| write.0);
     let first_kept_ms = times(false).min().unwrap_or(u64::MAX);

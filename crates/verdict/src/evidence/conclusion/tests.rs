@@ -101,7 +101,7 @@ proptest! {
     }
 }
 
-/// The switches of the store in tests/e2e/experiments. Its primary is `db-0`, and its replica `db-1`.
+/// The behaviours of the test store in `tests/e2e/experiments`. Its primary is `db-0`, and its replica is `db-1`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Switch {
     Honest,
@@ -122,7 +122,7 @@ enum Clients {
     BehindService,
 }
 
-/// The history and the evidence that the store leaves under one fault.
+/// Returns the history and the evidence that the store leaves under one fault.
 fn observe(switch: Switch, fault: FaultEvidence, clients: Clients) -> (History, Evidence) {
     let has_restarted = fault.effect == Effect::EndedProcess;
     let is_down = has_restarted && matches!(switch, Switch::StartsSlowly | Switch::NeverStarts);
