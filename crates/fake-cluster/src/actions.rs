@@ -1,4 +1,4 @@
-//! The actions and the faults that a fake cluster takes: those of the events of a check. It refuses all others.
+//! The actions and faults that a fake cluster supports: the ones that the events of a check use. All others are rejected.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use timeline::ObjectKind;
 use crate::world::{NODES, Set, World, endpoint};
 use crate::{DATABASE, FakeCluster, TICK, unsupported};
 
-/// The limit of a wait that names none.
+/// The timeout of a wait that specifies none.
 const TIMEOUT_MS_DEFAULT: u64 = 600_000;
 
 fn node_named(name: &str) -> Result<ProcessName, CliError> {
@@ -94,7 +94,7 @@ impl FakeCluster {
         Ok(())
     }
 
-    /// With `wait_ms`, it waits until they are gone.
+    /// Deletes the pods. If `wait_ms` is set, waits up to that long until they are gone.
     async fn delete_pods(&self, names: &[String], wait_ms: Option<u64>) -> Result<(), CliError> {
         names.iter().for_each(|name| self.world().delete(name));
         let are_gone = |world: &World| world.pods_where(|pod| pod.deleted_ms.is_some()).is_empty();

@@ -23,7 +23,7 @@ const PIPE_BYTES: usize = 1 << 16;
 #[derive(Clone, Debug)]
 pub(crate) struct Runtime {
     pub(crate) cluster: FakeCluster,
-    /// The index of its process.
+    /// The index of the container's process in `World::processes`.
     pub(crate) process: usize,
 }
 

@@ -27,7 +27,7 @@ pub enum Flaw {
 #[derive(Debug, Default)]
 pub(crate) struct Database {
     pub(crate) flaw: Option<Flaw>,
-    /// For each pod that runs, the running pods that it reaches, itself included.
+    /// Maps each running pod to the running pods that it can reach, including itself.
     pub(crate) peers: BTreeMap<String, BTreeSet<String>>,
     pub(crate) replicas: u64,
     volumes: BTreeMap<String, Vec<u64>>,
@@ -47,7 +47,7 @@ impl Database {
             || self.flaw == Some(Flaw::WritesWithoutQuorum) && is_alone
     }
 
-    /// Lets the replicas catch up, or holds an election if one is due and `may_elect`. Returns whether a pod was elected.
+    /// Replicates the primary's data, or holds an election if one is due and `may_elect` is true. Returns whether a pod was elected.
     pub(crate) fn advance(&mut self, now_ms: u64, may_elect: bool) -> bool {
         if let Some(primary) = self.primary.clone().filter(|pod| self.has_quorum(pod)) {
             self.led_ms = now_ms;

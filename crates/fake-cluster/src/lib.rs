@@ -1,8 +1,8 @@
 //! A [`Cluster`] in memory, for tests. With the paused clock of tokio, a minute of a run takes milliseconds.
 //!
-//! It has the nodes n1 to n3, and the StatefulSet `db` with the label `app=db`. That runs a small replicated database, to which a
-//! test can give a [`Flaw`]. It is no model of Kubernetes: it shows that the scripts and the verdicts are right, and the tests with
-//! whole processes show that the real cluster is.
+//! The cluster has the nodes n1 to n3, and the StatefulSet `db` with the label `app=db`. The StatefulSet runs a small replicated
+//! database, into which a test can inject a [`Flaw`]. The fake does not model Kubernetes: it tests the scripts and the verdicts.
+//! Tests with real processes cover the real cluster.
 
 mod actions;
 mod containers;
@@ -46,7 +46,7 @@ const TICK: Duration = Duration::from_millis(100);
 pub struct Release {
     pub replicas: u64,
     pub flaw: Option<Flaw>,
-    /// Adds the set `operator`, without whose pod there is no failover.
+    /// Adds the StatefulSet `operator`. The database then fails over only while the operator's pod is ready.
     pub has_operator: bool,
     /// The `partition` of the database's rolling updates.
     pub partition: u64,
@@ -60,7 +60,7 @@ impl Default for Release {
     }
 }
 
-/// All clones are the same cluster.
+/// A handle to an in-memory cluster. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct FakeCluster {
     release: Release,
@@ -68,7 +68,7 @@ pub struct FakeCluster {
 }
 
 impl FakeCluster {
-    /// Returns when all pods are ready, and `db-0` is the primary. The cluster runs as long as the present runtime.
+    /// Starts a cluster, and waits until all pods are ready and `db-0` is the primary. The cluster runs until the tokio runtime stops.
     pub async fn start(release: Release) -> Result<Self, CliError> {
         let cluster = Self { release, world: Arc::new(Mutex::new(World::new(release))) };
         let running = cluster.clone();

@@ -9,7 +9,7 @@ use crate::world::{Pod, Set, Workloads};
 use crate::{CONTAINER, DATABASE, NAMESPACE};
 
 pub(crate) fn render(workloads: &Workloads) -> ObjectList {
-    // A set is never replaced, so its number need not differ from that of another.
+    // A StatefulSet is never recreated here, so all of them can share the number 0.
     let sets = workloads.sets.iter().map(|(name, set)| (0, render_set(name, set, workloads)));
     ObjectList(sets.chain(workloads.pods.iter().map(|(name, pod)| (pod.uid, render_pod(name, pod)))).collect())
 }
@@ -66,7 +66,7 @@ fn render_pod(name: &str, pod: &Pod) -> Object {
         deletion_timestamp: pod.deleted_ms.map(api::time::format_ms).unwrap_or_default(),
         ..metadata(name, pod.uid.to_string())
     };
-    // The port of Redis, so that a check takes a ready-made client.
+    // Declare the Redis port, so that a check selects a ready-made client.
     let port = (pod.set == DATABASE).then(|| v1::ContainerPort { container_port: 6379, ..Default::default() });
     let container = v1::Container { name: CONTAINER.to_owned(), ports: Vec::from_iter(port), ..Default::default() };
     let spec = v1::PodSpec {

@@ -21,7 +21,7 @@ const DELAY_MS: u64 = 500;
 pub(crate) struct Set {
     pub(crate) replicas: u64,
     pub(crate) revision: u64,
-    /// A rolling update leaves out the pods with lower ordinals.
+    /// A rolling update skips the pods whose ordinals are below this value.
     pub(crate) partition: u64,
 }
 
@@ -35,14 +35,14 @@ pub(crate) struct Pod {
     pub(crate) deleted_ms: Option<u64>,
     /// How often its container was started.
     pub(crate) starts: u32,
-    /// When it got its node, or its container last ended.
+    /// When the pod was scheduled, or its container last exited.
     idle_since_ms: u64,
-    /// The index of its running process.
+    /// The index of the pod's running process in `World::processes`.
     pub(crate) process: Option<usize>,
     pub(crate) is_ready: bool,
 }
 
-/// The part of the state that objects show.
+/// The part of the state that is visible as Kubernetes objects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Workloads {
     pub(crate) sets: BTreeMap<&'static str, Set>,
@@ -52,10 +52,10 @@ pub(crate) struct Workloads {
 #[derive(Debug, Default)]
 pub(crate) struct World {
     pub(crate) workloads: Workloads,
-    /// The workloads as the last snapshot of the log has them.
+    /// The workloads at the time of the log's last snapshot.
     logged: Workloads,
     pub(crate) cordoned: BTreeSet<ProcessName>,
-    /// The pods whose claims are deleted. Each volume goes with its pod.
+    /// The pods whose volume claims were deleted. Each volume is deleted when its pod is removed.
     pub(crate) deleted_claims: BTreeSet<String>,
     pub(crate) database: Database,
     pub(crate) faults: Vec<Fault>,
@@ -69,7 +69,7 @@ pub(crate) fn endpoint(pod: &str) -> Endpoint {
     Endpoint::Pod { namespace: NAMESPACE.to_owned(), name: pod.to_owned() }
 }
 
-/// A write of the operator.
+/// Builds the record of a write request from the operator.
 fn request(verb: &str, resource: &str, name: &str) -> ApiRequest {
     ApiRequest {
         at_ms: now_ms(),
@@ -106,7 +106,7 @@ impl World {
         self.faults.push(Fault { id: self.faults.len() as u64 + 1, kind, since_ms: now_ms(), until_ms, by });
     }
 
-    /// Ends the active faults that `is_meant` accepts.
+    /// Ends the active faults that match the predicate.
     pub(crate) fn end_faults(&mut self, is_meant: impl Fn(&Fault) -> bool) {
         for fault in self.faults.iter_mut().filter(|fault| is_meant(fault)) {
             fault.until_ms = Some(fault.until_ms.unwrap_or(u64::MAX).min(now_ms()));
@@ -129,7 +129,7 @@ impl World {
         one != other && self.active_faults().any(|fault| cuts(fault, one, other) || cuts(fault, other, one))
     }
 
-    /// The names of the pods that `is_meant` accepts.
+    /// Returns the names of the pods that match the predicate.
     pub(crate) fn pods_where(&self, is_meant: impl Fn(&Pod) -> bool) -> Vec<String> {
         self.workloads.pods.iter().filter(|(_, pod)| is_meant(pod)).map(|(name, _)| name.clone()).collect()
     }
@@ -161,7 +161,7 @@ impl World {
         self.database.stop(name, has_lost_power);
     }
 
-    /// Does all that is due now, and adds the result to the log.
+    /// Advances the pods, the controllers and the database to the current time, and logs the resulting state.
     pub(crate) fn advance(&mut self) {
         for name in self.pods_where(|_| true) {
             self.advance_pod(&name);
@@ -232,7 +232,8 @@ impl World {
         })
     }
 
-    /// With an operator, only that elects a primary. It then labels a pod, and a fault may kill it at that write.
+    /// Advances the database. If there is an operator, elections need it. After an election the operator labels a pod, and a fault
+    /// may kill the operator at that write.
     fn advance_database(&mut self) {
         let mut running = self.pods_where(|pod| pod.set == DATABASE && pod.is_ready);
         running.retain(|pod| !self.is_paused(pod));

@@ -29,7 +29,7 @@ use crate::RunState;
 use crate::containers::Container;
 use crate::objects::CustomObject;
 
-/// A cluster that runs pods, and takes faults.
+/// A cluster that runs pods, and into which faults can be injected.
 ///
 /// The methods with a default are optional. A cluster that cannot do what a step asks for returns an error with the reason.
 #[async_trait]
@@ -40,7 +40,7 @@ pub trait Cluster: Any + Debug + Send + Sync {
     /// Executes a `wait` or a `rollout status`.
     fn wait<'a>(&'a self, condition: &'a Action) -> LocalBoxFuture<'a, Result<(), CliError>>;
 
-    /// Begins or ends faults, and prints what it has done. Returns each selector with its result.
+    /// Starts or ends faults, and prints the changes. Returns each selector with the value that it resolved to.
     async fn inject(&self, request: FaultRequest<'_>) -> Result<Vec<String>, CliError>;
 
     async fn heal(&self, fault: &Fault) -> Result<(), CliError>;
@@ -51,18 +51,18 @@ pub trait Cluster: Any + Debug + Send + Sync {
     /// All faults so far, with the times at which they really began and ended.
     fn recorded_faults(&self) -> anyhow::Result<Vec<Fault>>;
 
-    /// What is needed to resolve these selectors now.
+    /// Returns the current cluster state that is needed to resolve these selectors.
     async fn view(&self, selectors: &[Selector], seed: u64) -> Result<ClusterView, CliError>;
 
-    /// Asks the API server for objects. An empty namespace means all. It fails while a fault keeps the API server away.
+    /// Lists objects through the API server. An empty namespace means all namespaces. Fails while the API server is unreachable.
     async fn list(&self, resource: Resource, namespace: &str, labels: &str) -> Result<Vec<Object>, CliError>;
 
     async fn secret(&self, namespace: &str, name: &str) -> anyhow::Result<v1::Secret>;
 
-    /// The objects as they were last known. It works despite any fault.
+    /// Returns the last known state of the objects. Works during any fault.
     fn objects(&self) -> Result<Snapshot, CliError>;
 
-    /// Each run of a container so far, in the order of discovery. It works despite any fault.
+    /// Returns every container run so far, in the order of discovery. Works during any fault.
     fn containers(&self) -> anyhow::Result<Vec<Container>>;
 
     /// Whether each pod has a network of its own.
@@ -71,20 +71,20 @@ pub trait Cluster: Any + Debug + Send + Sync {
     /// Creates the pods in which the clients of a load run, unless they exist.
     fn create_client_pods<'a>(&'a self, pods: ClientPods<'a>) -> LocalBoxFuture<'a, Result<(), CliError>>;
 
-    /// The clients of a load without a model, which write to the API server or run a program.
+    /// Creates the clients for a load without a model. They write to the API server or run a program.
     fn plain_clients<'a>(
         &'a self,
         load: &'a Load,
         seed: u64,
     ) -> LocalBoxFuture<'a, Result<Vec<Box<dyn PlainClient>>, CliError>>;
 
-    /// The kind of a custom object as `KIND.GROUP`, and the JSON pointer to its replicas if it can be scaled.
+    /// Returns the kind of a custom object as `KIND.GROUP`, and the JSON pointer to its replica count if it can be scaled.
     fn custom_kind<'a>(
         &'a self,
         object: &'a CustomObject,
     ) -> LocalBoxFuture<'a, Result<(String, Option<String>), CliError>>;
 
-    /// Completes a timeline with its log, its faults and its processes, from `run_state.since_ms` on.
+    /// Adds the cluster's log, faults and processes since `run_state.since_ms` to the timeline.
     fn record(&self, timeline: &mut Timeline, run_state: &RunState) -> Result<(), CliError>;
 
     /// Runs a program on this machine as a client of the cluster, and returns its exit code. Dropping the future kills it.
@@ -105,7 +105,7 @@ pub trait Cluster: Any + Debug + Send + Sync {
         Ok(Vec::new())
     }
 
-    /// The exits of an operator that runs as a command with this account.
+    /// Returns the exits of the operator that runs as a command under this service account.
     fn command_exits(&self, _account: &str) -> anyhow::Result<Vec<CommandExit>> {
         Ok(Vec::new())
     }
@@ -115,7 +115,7 @@ pub trait Cluster: Any + Debug + Send + Sync {
         Ok(())
     }
 
-    /// Runs a wait for pods. It fails early if one of them lacks an image that will not come.
+    /// Runs `wait`, but fails early if a pod needs an image that will never become available.
     fn unless_images_lack<'a>(
         &'a self,
         wait: BoxFuture<'a, Result<(), CliError>>,
@@ -123,7 +123,7 @@ pub trait Cluster: Any + Debug + Send + Sync {
         wait
     }
 
-    /// Prints the reasons for the state of the objects that a failed action names. Returns them as the end of an error.
+    /// Prints why the objects named in a failed action are in their current state. Returns the reasons as a suffix for the error message.
     fn explain<'a>(&'a self, _action: &'a Action) -> LocalBoxFuture<'a, String> {
         Box::pin(async { String::new() })
     }
@@ -134,9 +134,9 @@ pub trait Cluster: Any + Debug + Send + Sync {
 pub struct FaultRequest<'a> {
     pub injection: &'a Injection,
     pub namespace: &'a str,
-    /// The name under which its faults are recorded.
+    /// The caller's name, which is recorded with each injected fault.
     pub by: &'a str,
-    /// Decides selectors such as `any pod`.
+    /// The seed for random selectors such as `any pod`.
     pub seed: u64,
     /// The step that `fault stale --at` names.
     pub stale_at: Option<&'a StepDone>,
@@ -149,7 +149,7 @@ pub trait PlainClient: Send {
     async fn change(&mut self, number: u64) -> Result<(bool, String), CliError>;
 }
 
-/// The pods of a load that names an image or an entrance.
+/// Describes the client pods of a load that specifies `image` or `entrance`.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientPods<'a> {
     pub load: &'a str,

@@ -17,9 +17,9 @@ use crate::log_text::LogText;
 use crate::observations::{Observations, Seen};
 use crate::{Cluster, now_ms};
 
-/// The logs of further containers are not kept.
+/// The maximum number of containers whose logs are kept.
 const CONTAINERS_MAX: usize = 256;
-/// How many batches of one log are read in a turn, so that an endless log leaves time for the others.
+/// The maximum number of batches read from one log per poll, so that a busy log does not starve the others.
 const BATCHES_MAX: usize = 64;
 /// How many lines of each log are shown for a run that could not begin.
 const LINES_SHOWN: usize = 10;
@@ -49,8 +49,8 @@ struct Followed {
 }
 
 impl Collector {
-    /// Follows all containers of the pods that run, earlier ones included, and those that have begun since `since_ms`.
-    /// Their starts and lines are added to `observations`.
+    /// Starts following the logs of the running pods' containers, past runs included, and of containers started since `since_ms`.
+    /// Container starts and log lines are added to `observations`.
     pub(crate) fn start(cluster: Arc<dyn Cluster>, since_ms: u64, observations: Option<Arc<Observations>>) -> Self {
         let pause = if observations.is_some() { EAGER_PAUSE } else { PAUSE };
         let (must_stop, mut stop) = oneshot::channel();
@@ -74,7 +74,7 @@ impl Collector {
         Self { must_stop: Some(must_stop), task, news }
     }
 
-    /// When a container last printed a line that it had not printed before; 0 if it never has.
+    /// Returns when the container last printed a line that it had not printed before, or 0 if it never has.
     pub(crate) fn news_ms(&self, container: &Container) -> u64 {
         self.news.lock().unwrap_or_else(PoisonError::into_inner).get(&container.id).map_or(0, |news| news.at_ms)
     }
@@ -84,7 +84,7 @@ impl Collector {
         all.get(&container.id).map(|news| news.last_lines.iter().cloned().collect()).unwrap_or_default()
     }
 
-    /// Collects no more.
+    /// Stops collecting logs.
     pub(crate) fn stop(&mut self) {
         self.must_stop = None;
     }
@@ -95,7 +95,7 @@ impl Collector {
     }
 }
 
-/// The last lines of a container that is not followed.
+/// Reads the last log lines of a container that no collector follows.
 pub fn read_last_lines(container: &Container) -> io::Result<Vec<String>> {
     let follower = Some(container.runtime.logs()?);
     let mut news = LogNews::default();
@@ -107,7 +107,7 @@ pub fn read_last_lines(container: &Container) -> io::Result<Vec<String>> {
 struct Logs {
     cluster: Arc<dyn Cluster>,
     since_ms: u64,
-    /// The number of containers that earlier turns have seen.
+    /// The number of containers seen in earlier polls.
     count: usize,
     followed: Vec<Followed>,
     news: Arc<News>,
@@ -149,7 +149,7 @@ impl Logs {
     }
 }
 
-/// Shows the ends of the logs of a run that could not begin.
+/// Prints the last lines of the logs of a run that failed to start.
 pub fn print_ends(logs: &[ContainerLog]) {
     // A crash-looping container prints the same in each attempt.
     let mut seen = std::collections::BTreeSet::new();

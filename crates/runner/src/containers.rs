@@ -12,13 +12,13 @@ use db_clients::Settings;
 use scenario::words::{Words, expand};
 use timeline::spans::is_of_user;
 
-/// A command that prints more has failed.
+/// A command fails if its output exceeds this size.
 pub(crate) const OUTPUT_BYTES_MAX: usize = 16 << 20;
 /// How many of the last bytes of a command's standard error are kept.
 const ERRORS_BYTES_MAX: usize = 500;
 const PAUSED_LOOK_EVERY: Duration = Duration::from_millis(10);
 
-/// The variables that a command gets besides those of its container. `None` removes one.
+/// Environment variables to set for a command, on top of the container's own. A value of `None` unsets the variable.
 pub type EnvChanges = BTreeMap<String, Option<String>>;
 
 /// One run of a container.
@@ -38,25 +38,25 @@ pub struct Container {
     pub runtime: Arc<dyn ContainerRuntime>,
 }
 
-/// Access to one run of a container. It works despite any fault.
+/// Access to one run of a container. All methods work during any fault.
 #[async_trait]
 pub trait ContainerRuntime: Debug + Send + Sync {
     fn is_alive(&self) -> bool;
 
     fn is_paused(&self) -> bool;
 
-    /// Whether it has ended, and its log is complete.
+    /// Whether the container has exited and its log is complete.
     fn is_over(&self) -> bool;
 
-    /// Whether its node is stopping it for a restart, as after a failed liveness probe.
+    /// Whether the node is stopping the container to restart it, for example after a failed liveness probe.
     fn is_restarting(&self) -> anyhow::Result<bool>;
 
     fn logs(&self) -> io::Result<LogReader>;
 
-    /// Starts a command in it. After an error, the command has certainly not run.
+    /// Starts a command in the container. An error guarantees that the command did not run.
     async fn exec(&self, argv: Vec<String>, env: &EnvChanges, has_stdin: bool) -> anyhow::Result<Command>;
 
-    /// Starts a ready-made client that connects as from within the container, and speaks the line protocol of long-running clients.
+    /// Starts a ready-made client that connects as if it ran inside the container. It speaks the line protocol of long-running clients.
     async fn connect(&self, settings: &Settings) -> anyhow::Result<Command>;
 
     /// The executable that the container's first process runs now, if that can be seen.
@@ -70,7 +70,7 @@ pub trait ContainerRuntime: Debug + Send + Sync {
     }
 }
 
-/// Each call returns the lines of a log that have come since the last one.
+/// A function that returns the log lines written since its previous call.
 pub type LogReader = Box<dyn FnMut() -> io::Result<LogBatch> + Send>;
 
 #[derive(Debug, Default)]
@@ -92,7 +92,7 @@ pub struct Command {
 
 #[async_trait]
 pub trait CommandProcess: Debug + Send + Sync {
-    /// Returns its exit code.
+    /// Waits for the process to exit, and returns its exit code.
     async fn wait(&mut self) -> io::Result<i32>;
 }
 
@@ -128,18 +128,18 @@ impl Container {
 
     /// Waits while the container is paused, and fails if no command can run in it.
     async fn check_usable(&self) -> anyhow::Result<()> {
-        // Holdfast's own processes in a pod see the machine's files, so no command may run in them.
+        // Holdfast's own processes in a pod can see the host's files, so commands must not run in their containers.
         anyhow::ensure!(is_of_user(&self.name), "the pod has no such container");
-        // A pause takes a moment to reach a new process, which could do the paused pod's work meanwhile.
+        // A new process is paused only after a short delay, during which it could do work for the paused pod.
         self.wait_while_paused().await;
         anyhow::ensure!(self.is_alive() && !self.runtime.is_over(), "the container has ended");
         Ok(())
     }
 
-    /// Starts a command. After an error, it has certainly not run.
+    /// Starts a command. An error guarantees that the command did not run.
     ///
-    /// The variables go into the environment, because every user of the machine can read a command line. A list of arguments and
-    /// the values of `env` may name them, and the address of the pod, as in `$(POD_IP)`.
+    /// `variables` are passed in the environment, because every user of the machine can read a command line. An argument list and
+    /// the values of `env` may refer to these variables and to the pod's address, as in `$(POD_IP)`.
     pub(crate) async fn start(
         &self,
         command: &Words,
@@ -187,7 +187,7 @@ impl Container {
 }
 
 impl Command {
-    /// Waits for its end, and for that of its output.
+    /// Waits until the command has exited and its output streams are closed, and returns the output.
     pub(crate) async fn output(mut self) -> io::Result<Output> {
         let (mut printed, mut errors) = (Vec::new(), Vec::new());
         let printing = async {
@@ -201,7 +201,7 @@ impl Command {
     }
 }
 
-/// Appends what arrives next. Returns false at the end of the stream.
+/// Appends the next chunk of `source` to `bytes`. Returns false at the end of the stream.
 pub(crate) async fn read_more(source: &dyn OutputStream, bytes: &mut Vec<u8>) -> io::Result<bool> {
     let mut buffer = vec![0; 8 * 1024];
     let count = source.read(&mut buffer).await?;

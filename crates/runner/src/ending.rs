@@ -20,8 +20,9 @@ use crate::{Cluster, Session, now_ms};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Ends the faults, waits for the recovery and for the operator, and makes the final reads. After a failed step, `rest_ms` is
-/// `None`, and nothing is waited for. The inner error comes from a load.
+/// Ends the faults, waits for the recovery and for the operator, and performs the final reads.
+///
+/// After a failed step, `rest_ms` is `None` and the waits are skipped. The inner error comes from a load.
 pub(crate) async fn end(
     session: &Session,
     live: &mut Live,
@@ -59,19 +60,20 @@ pub(crate) async fn end(
     Ok(live.clients.read_last(pace, &behind).await)
 }
 
-/// The replicas that no longer follow. The final reads would wait for them in vain, and then call the history undecided.
+/// Returns the replicas that have stopped replicating. The final reads would wait for them in vain, and leave the history undecided.
 fn behind_for_good(seen: &Recovery, scenario: &Scenario) -> BTreeSet<String> {
     let is_refuted = scenario.expects_recovery() && judge(seen, scenario.patience_ms()).conclusion == Conclusion::Wrong;
     let behind = seen.absent.iter().filter(|pod| is_refuted && pod.absence == Absence::Behind);
     behind.map(|pod| pod.pod.clone()).collect()
 }
 
-/// Waits for the conditions of the end, and returns whether they are met. An unmet one is reported with the other expectations.
+/// Waits for the conditions expected at the end of the run, and returns whether they are met. An unmet condition is reported later,
+/// with the other expectations.
 async fn wait_for_end_conditions(cluster: &dyn Cluster, scenario: &Scenario) -> bool {
     wait_for(cluster, scenario, &[Mode::SteadyAfter, Mode::End], None).await.is_ok()
 }
 
-/// Waits until a condition is true. Errors are no reason to give up, because objects may be missing and servers silent for a while.
+/// Waits until a condition is true. Retries after errors, because objects may be missing and servers unreachable for a while.
 pub(crate) async fn wait_for_condition(
     cluster: &dyn Cluster,
     asked: &ConditionLine,
@@ -88,7 +90,7 @@ pub(crate) async fn wait_for_condition(
     done.map_err(|_| CliError::refused(format!("timed out: {}{reason}", asked.text)))
 }
 
-/// Waits for the conditions of these modes, each as long as its timeout says, but at least `least_ms`.
+/// Waits for the conditions of the expectations with these modes. Each wait uses the condition's timeout, but at least `least_ms`.
 pub(crate) async fn wait_for(
     cluster: &dyn Cluster,
     scenario: &Scenario,

@@ -1,6 +1,6 @@
 //! Waits for an event of a step's `when`.
 //!
-//! Logs and starts are noticed within about 25 ms, and roles at the next write or poll.
+//! Log lines and container starts are detected within about 25 ms. Role changes are detected at the next write or poll.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,11 +16,11 @@ use crate::Cluster;
 use crate::observations::{Observation, Observations, Seen};
 
 const LOOK_EVERY: Duration = Duration::from_millis(10);
-/// How often the pods with the labels of an event are listed, and how long the servers may take for that.
+/// The interval and the timeout for listing the pods that match an event's label selector.
 const LIST_EVERY: Duration = Duration::from_millis(250);
 const LIST_WITHIN: Duration = Duration::from_millis(250);
 
-/// Returns the pod of the first such event since a time, as `NAMESPACE/NAME`. The caller sets the time limit.
+/// Waits for the first matching event since `since_ms`, and returns its pod as `NAMESPACE/NAME`. The caller applies the timeout.
 pub(crate) async fn wait(
     event: &Event,
     observations: &Observations,
@@ -50,7 +50,7 @@ pub(crate) async fn wait(
 
 async fn first(event: &Event, observations: &Observations, since_ms: u64, is_member: impl Fn(&str) -> bool) -> String {
     let mut cursor = 0;
-    // A new pod may have its event before it is listed.
+    // An event may come from a new pod that has not been listed yet, so remember the pods of all matching events.
     let mut pods: Vec<String> = Vec::new();
     loop {
         for Observation { pod, what, .. } in observations.happened_since(since_ms, &mut cursor) {
@@ -73,7 +73,7 @@ fn matches(event: &Event, seen: &Seen) -> bool {
     }
 }
 
-/// Lists pods as `NAMESPACE/NAME`. While a fault keeps the servers away, the last known objects count.
+/// Lists pods as `NAMESPACE/NAME`. Falls back to the last known objects while the API server is unreachable.
 async fn list(pods: &Pods, cluster: &dyn Cluster) -> Result<BTreeSet<String>, CliError> {
     if let Ok(Ok(listed)) = tokio::time::timeout(LIST_WITHIN, cluster.members(pods)).await {
         return Ok(listed.into_keys().collect());

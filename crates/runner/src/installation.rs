@@ -17,7 +17,7 @@ use crate::{Cluster, now_ms};
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// The least time between two notes about the pods that are not ready.
 const REPORT_EVERY: Duration = Duration::from_secs(10);
-/// A pod counts as refused if two looks this far apart have both found the refusal.
+/// A pod counts as rejected by admission if two polls this far apart both find the rejection.
 const REFUSAL_LASTS: Duration = Duration::from_secs(3);
 /// A container that is restarted this often during the installation is taken as unable to start.
 const RESTARTS_MAX: i32 = 4;
@@ -28,7 +28,7 @@ pub(crate) async fn wait_until_settled(cluster: &dyn Cluster, within_ms: u64) ->
     cluster.unless_images_lack(Box::pin(unless_refused(cluster, until_settled(cluster, within_ms)))).await
 }
 
-/// Runs a wait, and fails early if admission keeps refusing a pod while no operator or Job could fix that.
+/// Runs `waiting`, but fails early if admission keeps rejecting a pod and there is no operator or Job that could fix the cause.
 pub async fn unless_refused(
     cluster: &dyn Cluster,
     waiting: impl Future<Output = Result<(), CliError>>,

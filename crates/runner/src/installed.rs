@@ -27,7 +27,7 @@ pub struct Installed<'a> {
     pub(crate) steps: &'a Steps,
 }
 
-/// The running pod from which entrances are tried.
+/// The application's running container, from which entrances are tested.
 #[derive(Debug)]
 pub struct Application(Container);
 
@@ -41,7 +41,7 @@ impl Installed<'_> {
         Box::pin(application::start_pod(self.cluster(), (&load.name, pod), probe, within_ms)).await.map(Application)
     }
 
-    /// Writes the values to an address, and finds them in a container of the pod `NAMESPACE/NAME`.
+    /// Writes `values` through `address`, and checks that they arrive in a container of the pod `NAMESPACE/NAME`.
     pub async fn try_entrance(
         &self,
         (load, probe): (&Load, &Probe),
@@ -98,7 +98,7 @@ impl Installed<'_> {
         Box::pin(probe.is_primary(&self.container(pod, container)?)).await
     }
 
-    /// Whether a command ends with 0 in a container.
+    /// Runs a command in a container, and returns whether its exit code is 0.
     pub async fn succeeds(&self, command: &Words, pod: &str, container: &str) -> anyhow::Result<bool> {
         Ok(self.container(pod, container)?.run(command, &[], COMMAND_WITHIN).await?.code == 0)
     }

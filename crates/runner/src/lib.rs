@@ -1,7 +1,7 @@
-//! Executes the steps and the loads of a scenario on a [`Cluster`], which is its only way to act.
+//! Executes the steps and the loads of a scenario. All access to the cluster goes through the [`Cluster`] trait.
 //!
-//! [`Session`] has the parts of a run that exist during its setup. A [`Stage`] adds the loads, and then executes either all steps of
-//! the scenario, or many short episodes. Each becomes a timeline.
+//! A [`Session`] holds the state that a run needs from its setup on. A [`Stage`] adds the loads, and then executes either all steps
+//! of the scenario, or many short episodes. Each run or episode is recorded as a timeline.
 
 mod cluster;
 pub mod container_logs;

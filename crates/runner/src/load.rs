@@ -33,7 +33,7 @@ pub(crate) struct Clients {
 }
 
 impl Clients {
-    /// The holders of the roles of the loads are noted in `observations`.
+    /// Creates an empty set of clients. They will record in `observations` which pod holds each load's role.
     pub(crate) fn new(observations: Arc<Observations>, must_settle: bool) -> Self {
         Self { observations, must_settle, ..Self::default() }
     }
@@ -65,13 +65,13 @@ impl Clients {
         Ok(())
     }
 
-    /// Waits until each load with a model has had a write acknowledged, and an answer in each pod, for a limited time.
+    /// Waits, with a timeout, until each load with a model has an acknowledged write and a response in each of its pods.
     pub(crate) async fn wait_for_answers(&mut self) -> Result<(), CliError> {
         try_join_all(self.with_models.iter_mut().map(ModelClients::wait_for_answers)).await.map(drop)
     }
 
-    /// The loads with a model that had writes acknowledged, but none that began since `since_ms`. It also lists application
-    /// clients without such a write.
+    /// Returns the loads with a model whose acknowledged writes all began before `since_ms`. Also lists the application clients
+    /// that have no acknowledged write since then.
     pub(crate) fn stalled_loads(&self, since_ms: u64) -> Vec<String> {
         let stalled = |load: &ModelClients| {
             load.is_stalled(since_ms).then(|| load.name().to_owned()).or_else(|| load.stalled_application(since_ms))
@@ -79,7 +79,7 @@ impl Clients {
         self.with_models.iter().filter_map(stalled).collect()
     }
 
-    /// Describes the entrances that have accepted a write since this time, but still fail some.
+    /// Describes the entrances that have accepted a write since `since_ms`, but still fail some writes.
     pub(crate) fn failing_entrances(&self, since_ms: u64) -> Vec<String> {
         self.with_models.iter().filter_map(|load| load.failing_entrance(since_ms)).collect()
     }
@@ -89,7 +89,7 @@ impl Clients {
         self.with_models.iter().all(|load| load.stalled_application(since_ms).is_none())
     }
 
-    /// If a replica must follow and has no write from `since_ms` on: when its data last changed.
+    /// Returns when the pod's data last changed, if the pod is a replica that must keep up but has no write made since `since_ms`.
     pub(crate) fn behind_since(&self, pod: &str, since_ms: u64) -> Option<u64> {
         self.with_models.iter().find_map(|load| load.behind_since(pod, since_ms))
     }
@@ -103,7 +103,7 @@ impl Clients {
         try_join_all(self.with_models.iter().map(|load| load.follow_step(name))).await.map(drop)
     }
 
-    /// Whether the pod `NAMESPACE/NAME` has clients that should get answers, but have had none since this time.
+    /// Whether the clients in the pod `NAMESPACE/NAME` should be getting responses, but have had none since `since_ms`.
     pub(crate) fn is_silent(&self, pod: &str, since_ms: u64) -> bool {
         self.with_models.iter().any(|load| load.is_silent(pod, since_ms))
     }
@@ -149,14 +149,14 @@ impl Clients {
         self.with_models.iter_mut().for_each(ModelClients::resume);
     }
 
-    /// Gives these pods a further reader of each load that has clients there, until the episode ends.
+    /// Adds an extra reader to each of these pods, for each load that has clients there. The readers stop when the episode ends.
     pub(crate) fn add_readers(&self, pods: &[String]) {
         for load in &self.with_models {
             load.add_readers(pods);
         }
     }
 
-    /// Whether each load with a model has had a write acknowledged since this time, and its clients an answer.
+    /// Whether, since `since_ms`, each load with a model has had a write acknowledged and its clients have had a response.
     pub(crate) fn have_answers(&self, since_ms: u64) -> bool {
         self.with_models.iter().all(|load| load.has_answers(since_ms))
     }
@@ -171,7 +171,7 @@ impl Clients {
         self.with_models.iter().map(ModelClients::operations).sum()
     }
 
-    /// The periods in which servers have told ready-made clients that they are primaries.
+    /// Returns the periods in which each server reported itself as primary to the ready-made clients.
     pub(crate) fn primaries(&self) -> Vec<Role> {
         self.with_models.iter().flat_map(ModelClients::primaries).collect()
     }

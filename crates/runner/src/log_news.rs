@@ -7,11 +7,11 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 const LINES_MAX: usize = 10_000;
 const LAST_LINES: usize = 5;
 const LINE_CHARS_MAX: usize = 300;
-/// A number after one of these words counts retries, which are no progress.
+/// A number after one of these words changes with each retry, so it does not indicate progress.
 const WORDS_OF_TRIES: [&str; 7] = ["retry", "retries", "attempt", "attempts", "connection", "id", "port"];
 /// A number with more characters is taken for a timestamp.
 const COUNT_CHARS_MAX: usize = 9;
-/// PostgreSQL logs each statement of a ready-made client that fails. Their values are no progress.
+/// PostgreSQL logs each failed statement of a ready-made client. The changing values in these statements do not indicate progress.
 const STATEMENTS_OF_LOADS: [&str; 3] = ["INTO \"holdfast_", "UPDATE \"holdfast_", "FROM \"holdfast_"];
 
 /// The recent output of one run of a container.
@@ -36,7 +36,7 @@ impl LogNews {
     }
 }
 
-/// A hash of the words and the counts in a line. Times, addresses and the numbers of processes are left out.
+/// Hashes the words and the counters in a line, ignoring timestamps, addresses and process IDs.
 fn gist(line: &str) -> u64 {
     let line = STATEMENTS_OF_LOADS.iter().find_map(|words| line.split_once(words)).map_or(line, |(start, _)| start);
     let is_count = |word: &str| {
@@ -70,7 +70,7 @@ fn gist(line: &str) -> u64 {
     hasher.finish()
 }
 
-/// Such as `wal-00003.log`.
+/// Whether a word looks like a file name, such as `wal-00003.log`.
 fn is_file_name(word: &str) -> bool {
     let is_extension = |text: &str| (2..=4).contains(&text.len()) && text.chars().all(|char| char.is_ascii_lowercase());
     word.split_once('.').is_some_and(|(_, extension)| is_extension(extension))

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// How many of the first bytes of a log are kept, besides the last ones. The cause of a failed start is often among the first.
+/// How many bytes are kept from the start of a log, in addition to its tail. The cause of a failed start is often near the start.
 const FIRST_BYTES_MAX: usize = 128 << 10;
 const LAST_BYTES_MAX: usize = 1 << 20;
 
@@ -18,7 +18,7 @@ impl LogText {
     /// Adds whole lines.
     pub fn extend(&mut self, bytes: impl IntoIterator<Item = u8>) {
         self.last.extend(bytes);
-        // Lines stay whole, because a part of a secret could not be recognised.
+        // Cut only between lines, because redaction would not recognise a partial secret.
         while self.last.len() > LAST_BYTES_MAX {
             let length = self.last.iter().position(|byte| *byte == b'\n').map_or(self.last.len(), |end| end + 1);
             self.is_cut |= self.first.len() + length > FIRST_BYTES_MAX;

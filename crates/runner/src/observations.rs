@@ -9,12 +9,12 @@ use crate::now_ms;
 
 /// Beyond this number, the oldest observation is dropped.
 const OBSERVATIONS_MAX: usize = 50_000;
-/// The rest of a longer log line is not seen.
+/// Log lines are truncated to this length.
 const LINE_BYTES_MAX: usize = 2_048;
 
 #[derive(Clone, Debug)]
 pub struct Observation {
-    /// When it was seen. No later observation has an earlier time.
+    /// When the event was observed. These times never decrease from one observation to the next.
     pub at_ms: u64,
     /// `NAMESPACE/NAME`.
     pub pod: String,
@@ -25,7 +25,7 @@ pub struct Observation {
 pub enum Seen {
     Line(String),
     Start,
-    /// The pod has got the role of the pick or the load with this name.
+    /// The pod has acquired a role. The string is the name of the pick or the load that defines the role.
     Role(String),
 }
 
@@ -43,7 +43,7 @@ pub(crate) struct Observations {
 
 #[derive(Debug, Default)]
 struct Record {
-    /// Each with the time at which it happened, which is a little before it was seen.
+    /// Each observation with the time at which its event happened, which is slightly before it was observed.
     latest: VecDeque<(u64, Observation)>,
     dropped_count: usize,
     roles: BTreeMap<String, Holders>,
@@ -74,7 +74,7 @@ impl Observations {
         self.writes.notified().await;
     }
 
-    /// Notes which pod has a role according to one source, such as the clients in one pod.
+    /// Records which pod holds a role according to one `witness`, such as the clients in one pod.
     pub(crate) fn set_holder(&self, role: &str, witness: &str, pod: Option<&str>) {
         let mut record = self.lock();
         let holders = record.roles.entry(role.to_owned()).or_default();
@@ -95,7 +95,7 @@ impl Observations {
         }
     }
 
-    /// The pods of each role that a pod has ever had.
+    /// Returns the current holders of each role, or the last holders if it has none now. Roles that were never held are omitted.
     pub(crate) fn holders(&self) -> BTreeMap<String, BTreeSet<String>> {
         let record = self.lock();
         let held = record.roles.iter().filter(|(_, holders)| !holders.pods.is_empty());
@@ -108,7 +108,7 @@ impl Observations {
         record.latest.range(first..).map(|(_, observation)| observation.clone()).collect()
     }
 
-    /// The events that happened at this time or later. Pass a `cursor` that starts at 0 to skip those of earlier calls.
+    /// Returns the events that happened at `at_ms` or later. `cursor` starts at 0, and is advanced so that later calls skip these events.
     pub(crate) fn happened_since(&self, at_ms: u64, cursor: &mut usize) -> Vec<Observation> {
         let record = self.lock();
         let first = cursor.saturating_sub(record.dropped_count);

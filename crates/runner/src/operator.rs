@@ -19,13 +19,13 @@ use crate::{Cluster, now_ms};
 const WITHIN_MS_DEFAULT: u64 = 60_000;
 /// How long an operator may take to resume after a crash. The longest lease in common use lasts 137 s.
 const RESUME_MS_MAX: u64 = 180_000;
-/// An operator that renewed a lease within this time before its crash needs a lease to resume.
+/// If an operator renewed a lease within this time before its crash, it counts as resumed only once it renews a lease again.
 const LEASE_RENEWED_MS: u64 = 60_000;
 /// How long a run waits for an operator to watch all its custom kinds again. The operator may no longer need some.
 const WATCHES_MS_MAX: u64 = 90_000;
-/// How long a command may take to send its first request. It may have to compile the operator.
+/// How long an operator that runs as a command may take to send its first request. The command may have to compile it first.
 const COMMAND_START_MS_DEFAULT: u64 = 600_000;
-/// How long a run waits for the first request of a pod, which may have no reason to send one.
+/// How long a run waits for the first request of an operator in a pod. The operator may have no reason to send one.
 const POD_START_MS_DEFAULT: u64 = 30_000;
 /// A command that has exited this often before the first step is taken as unable to start.
 const FAILED_STARTS_MAX: usize = 3;
@@ -35,11 +35,11 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 enum Progress {
     AtRest,
     Busy,
-    /// The operator has run out of time. The text says what it is still doing.
+    /// The operator did not become idle in time. The text describes its remaining activity.
     Restless(String),
 }
 
-/// Whether the operator is at rest yet. `since_ms` is when it was last given work.
+/// Decides whether the operator is idle yet. `since_ms` is when it was last given work.
 fn progress(operator: &Operator, seen: &Seen, since_ms: u64, now_ms: u64) -> Progress {
     let mut since_ms = since_ms.max(seen.disturbed_ms());
     for fault in &seen.faults {
@@ -117,7 +117,7 @@ impl Seen {
         self.faults.iter().filter_map(moment).max().unwrap_or(0)
     }
 
-    /// When the backoff after a failed request ends. That may be in the future, and is 0 if the fault has hit nothing.
+    /// Returns when the backoff after a failed request ends, which may be in the future. Returns 0 if the fault has hit no request.
     fn retried_ms(&self, id: u64, pattern: &RequestPattern, response: FailedResponse, backoff_ms: Option<u64>) -> u64 {
         let mut later = self.requests.iter().skip_while(|one| one.fault != Some(id));
         let Some(failed) = later.next() else { return 0 };
@@ -134,7 +134,7 @@ impl Seen {
         }
     }
 
-    /// When another pod took over the lease of an isolated pod, or that pod renewed it after the fault.
+    /// Returns when another pod took over the isolated pod's lease, or when the isolated pod renewed the lease after the fault.
     fn takeover_ms(&self, isolation: &Fault, pod: &str) -> Option<u64> {
         let is_connected = |one: &&ApiRequest| {
             one.pod.as_deref() != Some(pod) || isolation.until_ms.is_some_and(|until_ms| one.at_ms >= until_ms)
@@ -143,7 +143,7 @@ impl Seen {
         renewals.find(is_connected).map(|one| one.at_ms)
     }
 
-    /// When the operator last used a verb on a resource for the first time. A starting operator reads one kind after another.
+    /// Returns when the operator last sent a new combination of verb and resource. During startup, it reads one kind after another.
     fn started_ms(&self, since_ms: u64) -> Option<u64> {
         let mut kinds = BTreeSet::new();
         let firsts =
@@ -151,7 +151,8 @@ impl Seen {
         firsts.map(|one| one.at_ms).max()
     }
 
-    /// When the operator had its objects and its lease again, or else what it still lacks. A standby may have taken over.
+    /// Returns when the operator, or a standby, had listed its objects and renewed its lease after a crash. The error names the
+    /// step that is still missing.
     fn resumed_ms(&self, crashed_ms: u64, heartbeats: &BTreeSet<RequestPattern>) -> Result<u64, &'static str> {
         let (before, after) = self.requests.split_at(self.requests.partition_point(|one| one.at_ms <= crashed_ms));
         let mut resumed_ms = after.first().ok_or("sent no request")?.at_ms;
@@ -193,7 +194,7 @@ impl Waiter {
         Self { operator, cluster, settled_ms: now_ms().into(), waited_ms: 0.into() }
     }
 
-    /// The time of all waits so far.
+    /// Returns the total time spent waiting for the operator so far.
     pub(crate) fn waited_ms(&self) -> u64 {
         self.waited_ms.load(Ordering::Relaxed)
     }
@@ -262,7 +263,7 @@ impl Waiter {
         Ok(is_disturbed)
     }
 
-    /// Waits until the operator is at rest after this time. If that never happens, returns what it keeps doing.
+    /// Waits until the operator is idle after `since_ms`. If it does not become idle in time, returns a description of its activity.
     pub(crate) async fn rest(&self, since_ms: u64) -> Result<Option<String>, CliError> {
         let began_ms = now_ms();
         let mut is_said = false;
@@ -283,7 +284,7 @@ impl Waiter {
     }
 }
 
-/// Requests for tests, here and in the search for bugs of operators. Each is `SECOND VERB RESOURCE[/NAME]`.
+/// Parses API requests for tests of this module and of the operator search. Each has the form `SECOND VERB RESOURCE[/NAME]`.
 pub fn example_requests(text: &str) -> Vec<ApiRequest> {
     let request = |line: &str| {
         let [second, verb, object] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("{line}") };

@@ -44,7 +44,8 @@ impl Candidate {
     }
 }
 
-/// The name of a running pod that fits. The seed decides between several. `picked` has the picks of `except`.
+/// Returns the name of a running pod that matches the pick. `seed` chooses among several matches. `picked` holds the values of the
+/// picks named in `except`.
 pub(crate) async fn resolve(
     pick: &PodPick,
     cluster: &dyn Cluster,
@@ -131,7 +132,7 @@ async fn ask_for_role(pick: &PodPick, probe: &Probe, candidate: &Candidate) -> a
     Ok(())
 }
 
-/// Succeeds if a pod fits. The error says why it does not.
+/// Runs the pick's command, if any, to check whether a candidate matches. The error says why it does not.
 pub(crate) async fn ask(pick: &PodPick, candidate: &Candidate) -> anyhow::Result<()> {
     let Some(command) = &pick.command else { return Ok(()) };
     let asker = candidate.asker.as_ref().context("no pod selected by `in` is running")?;

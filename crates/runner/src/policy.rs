@@ -15,7 +15,7 @@ use crate::{FaultRequest, now_ms};
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// Returns only if the policy fails.
+/// Runs the policy. Returns only if the policy fails.
 pub(crate) async fn run(policy: &Policy, steps: &Steps) -> CliError {
     let error = match policy {
         Policy::Refuse => std::future::pending().await,

@@ -26,15 +26,15 @@ use crate::{Cluster, now_ms};
 
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 const REFUTING_LOOKS: u32 = 4;
-/// A longer wait is announced.
+/// A progress message is printed once the wait has lasted this long.
 pub(crate) const ANNOUNCE_AFTER_MS: u64 = 5_000;
-/// A program that keeps making progress gets this many times the patience.
+/// While a program keeps making progress, the wait may last up to this multiple of the scenario's patience.
 const PATIENCES_MAX: u64 = 3;
-/// Back-offs and grace periods extend the wait by at most three of the longest back-offs, and the longest grace period.
+/// Three times the longest restart back-off. Back-offs and grace periods extend the wait by at most this plus the longest grace period.
 const BACK_OFFS_MS_MAX: u64 = 900_000;
 /// A new container must run this long to count as recovered. Without a probe, even one that exits at once is briefly ready.
 const STEADY_MS: u64 = 1_000;
-/// The reasons of Kubernetes for which a container waits.
+/// Kubernetes reasons for a container in the `Waiting` state.
 const CRASHING: &str = "CrashLoopBackOff";
 const INITIALIZING: &str = "PodInitializing";
 const CONFIG_ERROR: &str = "CreateContainerConfigError";
@@ -52,7 +52,7 @@ pub(crate) struct Baseline {
 }
 
 impl Baseline {
-    /// Waits up to `within_ms` for the next probes of the pods that are not ready. A setup may have started them just now.
+    /// Records the baseline. First waits up to `within_ms` for unready pods to pass their probes, since the setup may have just started them.
     pub(crate) async fn take(cluster: &dyn Cluster, within_ms: u64) -> Result<Self, CliError> {
         let began = Instant::now();
         let is_awaited =
@@ -80,7 +80,8 @@ impl Baseline {
         self.ready.keys().filter(|name| has_shrunk && !pods.contains_key(*name)).cloned().collect()
     }
 
-    /// Removes the pods that need not be ready. In some programs only the leader is ready, so pods may swap places.
+    /// Removes from `absent` the pods that need not be ready. In some programs only the leader is ready, so a pod may be unready if
+    /// another pod of the same owner has become ready instead.
     fn excuse(&self, absent: &mut Vec<AbsentPod>, pods: &BTreeMap<String, v1::Pod>) {
         if self.settling.is_some() {
             return;
@@ -105,12 +106,12 @@ pub(crate) struct Watcher<'a> {
     pub(crate) healed_ms: u64,
 }
 
-/// What earlier looks have seen.
+/// The state that is kept between polls.
 #[derive(Default)]
 struct Memory {
-    /// The time of the first look. Earlier answers do not count, because a program may have stopped working since.
+    /// The time of the first poll. Earlier responses do not count, because a program may have stopped working since.
     began_ms: u64,
-    /// The pods that have been back at any look. `returned_ms` is when that set last grew.
+    /// The pods that any poll has found recovered. `returned_ms` is when this set last grew.
     returned: BTreeSet<String>,
     returned_ms: Option<u64>,
     /// The last time at which each pod waited for the cluster, a back-off or its startup probe.
@@ -147,8 +148,8 @@ impl Memory {
 }
 
 impl Watcher<'_> {
-    /// Waits until `recovers` is decided or, without that expectation, for the time `settle`. `None` if the pods could never be
-    /// listed.
+    /// Waits until the `recovers` expectation is decided, or for the `settle` time if the scenario has no such expectation. Returns
+    /// `None` if the pods could never be listed.
     pub(crate) async fn wait(&self) -> Result<Option<Recovery>, CliError> {
         let patience_ms = self.scenario.patience_ms();
         let limit_ms = |memory: &Memory, excused_ms: u64| match self.scenario.expects_recovery() {
@@ -196,7 +197,7 @@ impl Watcher<'_> {
         }
     }
 
-    /// Waits until the pods are back and writes succeed. The error names those that are missing in the end.
+    /// Waits until the pods have recovered and writes succeed. On timeout, the error names the pods and writes that are still missing.
     pub(crate) async fn wait_until_back(&self, until: Instant) -> Result<(), CliError> {
         let mut memory = Memory::new(self.baseline);
         let mut awaited = vec!["the servers".to_owned()];
@@ -213,7 +214,7 @@ impl Watcher<'_> {
         Err(CliError::refused(format!("timed out: recovers (waiting for {})", print::some_names(awaited))))
     }
 
-    /// The pods, and those among them that a rollout will replace.
+    /// Returns the long-running pods, and the names of the pods that a rollout has yet to replace.
     async fn list(&self) -> Result<(BTreeMap<String, v1::Pod>, Vec<String>), CliError> {
         let pods = lasting_pods(self.cluster).await?;
         let outdated = outdated_pods(self.cluster, &pods).await?;
@@ -263,7 +264,7 @@ impl Watcher<'_> {
             pod.failing_ms = pod.failing_ms.saturating_sub(returned_ms.saturating_sub(self.healed_ms));
         }
 
-        // Only once all pods are back, because an absent pod may be what a rollout waits for.
+        // Report outdated pods only once all pods have recovered, because the rollout may be waiting for an absent pod.
         if absent.is_empty() {
             let waiting = |pod| AbsentPod {
                 pod,
@@ -293,7 +294,7 @@ impl Watcher<'_> {
         Ok(Recovery {
             took_ms: now_ms.saturating_sub(self.healed_ms),
             pods_back: back.len(),
-            // Count from the first look, so that a long `rest` is not taken for a standstill.
+            // Count from the first poll, so that a long `rest` period is not mistaken for a lack of progress.
             quiet_ms: now_ms.saturating_sub(news.fold(returned_ms.max(memory.began_ms), u64::max)),
             absent,
             exempt,
@@ -302,7 +303,8 @@ impl Watcher<'_> {
         })
     }
 
-    /// `None` if the pod is back. `containers` are those of all pods, the oldest first. Answers count from `since_ms` on.
+    /// Describes why a pod has not recovered, or returns `None` if it has. `containers` covers all pods, oldest first. Only
+    /// responses since `since_ms` count.
     fn absence(
         &self,
         name: &str,
@@ -360,11 +362,11 @@ impl Watcher<'_> {
         attempt.since_ms >= self.healed_ms && !attempt.is_alive()
     }
 
-    /// Why a container keeps its pod from being back. Its status may be older than its last start.
+    /// Returns why a container keeps its pod from counting as recovered. `status` may predate the container's last start.
     fn trouble(&self, pod: &v1::Pod, status: &v1::ContainerStatus, attempts: &[&Container]) -> Option<Absence> {
         let age_ms = |attempt: &Container| now_ms().saturating_sub(attempt.since_ms);
         let is_young = match attempts {
-            // After a failed start, the new one must run longer than that did.
+            // After a failed attempt, the new attempt must run longer than the failed one did.
             [.., failed, last] if self.has_failed(failed) => {
                 age_ms(last) < STEADY_MS + (last.since_ms - failed.since_ms).min(self.scenario.patience_ms() / 2)
             }
@@ -395,7 +397,7 @@ fn missing(seen: &Recovery) -> Vec<String> {
     pods.chain(seen.stalled_loads.iter().map(|load| format!("a write of {load}"))).collect()
 }
 
-/// The pods that are meant to run for good, by `NAMESPACE/NAME`.
+/// Lists the long-running pods (restart policy `Always`), by `NAMESPACE/NAME`.
 async fn lasting_pods(cluster: &dyn Cluster) -> Result<BTreeMap<String, v1::Pod>, CliError> {
     let lasting = |object| {
         let Object::Pod(pod) = object else { return None };
@@ -409,7 +411,7 @@ fn is_ready(pod: &v1::Pod) -> bool {
     pod.status.iter().flat_map(|status| &status.conditions).any(|one| one.r#type == "Ready" && one.status == "True")
 }
 
-/// The longest time that a pod which works needs to become ready.
+/// Returns the longest time that a healthy pod needs to become ready, given its probes.
 fn probing_ms(pod: &v1::Pod) -> u64 {
     let seconds = |probe: &v1::Probe| {
         let period = if probe.period_seconds == 0 { PROBE_PERIOD_DEFAULT_S } else { probe.period_seconds };

@@ -21,11 +21,11 @@ const PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(3);
 /// If steps may wait for events, the pause after a quick command is this many times its duration.
 const EAGER_PAUSE_FACTOR: u32 = 10;
-/// How often new pods and finished questions are looked for.
+/// How often the watcher checks for new pods and finished polls.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// How long the servers may take to list the pods while there may be faults.
+/// The timeout for listing pods while faults may be active.
 const LIST_WITHIN: Duration = Duration::from_secs(1);
-/// Further periods are not recorded.
+/// The maximum number of role periods that are recorded.
 const ROLES_MAX: usize = 10_000;
 
 /// Polls the pods for their roles, until it is finished or dropped.
@@ -46,7 +46,7 @@ pub(crate) struct Record {
 }
 
 impl RoleWatcher {
-    /// The holders of the roles are noted in `observations`.
+    /// Starts polling. The pods that hold each role are recorded in `observations`.
     pub(crate) fn start(
         scenario: &Scenario,
         cluster: &Arc<dyn Cluster>,
@@ -73,7 +73,7 @@ impl RoleWatcher {
         self.first_round.recv().await;
     }
 
-    /// The periods that may have lasted until this time or longer.
+    /// Returns the role periods that may have lasted until `at_ms` or later.
     pub(crate) fn since(&self, at_ms: u64) -> Vec<Role> {
         let record = self.record.lock().unwrap_or_else(PoisonError::into_inner);
         record.roles.iter().filter(|role| role.until_ms + PAUSE_MAX.as_millis() as u64 >= at_ms).cloned().collect()
@@ -98,7 +98,7 @@ async fn watch(
     let mut questions = JoinSet::new();
     let mut asked = BTreeSet::new();
     loop {
-        // While a fault keeps the servers away, the last list counts.
+        // Keep the previous list while the API server is unreachable.
         if let Ok(Ok(newer)) = tokio::time::timeout(LIST_WITHIN, picking::list(&pick, &*cluster)).await {
             listed = newer;
         }

@@ -11,7 +11,7 @@ use timeline::pod::{SET_REVISION_LABEL, TEMPLATE_HASH_LABEL};
 
 use crate::Cluster;
 
-/// `pods` and the result have the names `NAMESPACE/NAME`.
+/// Returns the pods that a rollout has yet to replace. The keys of `pods` and the returned names are `NAMESPACE/NAME`.
 pub(crate) async fn outdated_pods(
     cluster: &dyn Cluster,
     pods: &BTreeMap<String, v1::Pod>,

@@ -19,7 +19,7 @@ use crate::installed::Installed;
 use crate::steps::Steps;
 use crate::{Cluster, now_ms};
 
-/// A run is undecided after a larger jump of the machine's clock.
+/// If the machine's clock jumps by more than this, the run's verdict is undecided.
 const CLOCK_JUMP_MAX: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, Default)]
@@ -35,7 +35,7 @@ pub struct RunOptions {
     pub watches_events: bool,
 }
 
-/// What the runner knows of a run or an episode. The cluster adds its part in [`Cluster::record`].
+/// The runner's record of a run or an episode. The cluster adds its own data in [`Cluster::record`].
 #[derive(Debug, Default)]
 pub struct RunState {
     pub picked: BTreeMap<String, String>,
@@ -100,7 +100,7 @@ impl RunState {
     }
 }
 
-/// The parts of a run that exist from its setup on: the interpreter of its steps, and the collector of its logs.
+/// The parts of a run that exist from its setup on: the step interpreter and the log collector.
 #[derive(Debug)]
 pub struct Session {
     pub options: RunOptions,
@@ -139,7 +139,7 @@ impl Session {
             async |steps: Vec<Step>| Box::pin(self.steps.run(steps, None)).await.map_err(|error| self.in_file(error));
         let early = plan.setup.iter().take_while(|step| !plan.picks.are_in(&step.template)).count();
         let first = run(self.steps.parse(picked)?.setup.drain(..early).collect());
-        // In a user's scenario, a later step may remove the cause of a refusal, so only episodes fail early.
+        // Only episodes fail early when admission rejects a pod. In a user's scenario, a later step may remove the cause.
         if self.options.has_episodes { unless_refused(&*self.steps.cluster, first).await } else { first.await }?;
         let found = self.pick_all(plan).await.map_err(|error| self.in_file(error))?;
         let last = self.steps.parse(&found)?.setup.split_off(early);
@@ -161,7 +161,7 @@ impl Session {
         Installed { scenario: plan, steps: &self.steps }
     }
 
-    /// Switches to another scenario, whose setup must lead to the present state of the cluster. Returns the values of its picks.
+    /// Switches to another scenario, and returns the values of its picks. Its setup must describe the cluster's current state.
     pub async fn adopt(
         &mut self,
         source: Source,
@@ -192,7 +192,7 @@ impl Session {
 }
 
 impl RunOptions {
-    /// Puts the name of the scenario before the message of an error.
+    /// Prefixes an error message with the path of the scenario.
     pub fn in_file(&self, error: CliError) -> CliError {
         CliError { message: format!("{}: {}", self.source.path.display(), error.message), ..error }
     }

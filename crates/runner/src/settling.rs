@@ -22,10 +22,9 @@ pub const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 pub struct SettleTracker {
     /// The custom objects before the faults, by their uids.
     owners: BTreeMap<String, Owner>,
-    /// A fingerprint of the last look: the pods, workloads and Jobs, the generations of custom objects, and the holders of
-    /// leases.
+    /// A fingerprint from the last poll: the pods, workloads and Jobs, the generations of custom objects, and the holders of leases.
     members: BTreeSet<String>,
-    /// The uids of the outdated pods of operators before the faults. `None` in an installation.
+    /// The uids of the operator-managed pods that were already outdated before the faults. `None` during an installation.
     outdated: Option<BTreeSet<String>>,
     leases: BTreeMap<String, Lease>,
     /// The Jobs of the release that have failed. They may be deleted soon afterwards.
@@ -39,7 +38,7 @@ struct Owner {
     name: String,
     spec: Value,
     is_ready: Option<bool>,
-    /// How many of its pods are meant to run for good.
+    /// The number of long-running pods that the object owns.
     pods: usize,
 }
 
@@ -52,7 +51,7 @@ struct Lease {
 }
 
 impl SettleTracker {
-    /// Begins with objects that are settled.
+    /// Creates a tracker with these settled objects as its baseline.
     pub(crate) fn after(objects: &Objects) -> Self {
         let outdated = Some(outdated_pods(objects).map(|pod| pod.metadata.uid.clone()).collect());
         let mut settling = Self { owners: owners(objects), members: members(objects), outdated, ..Self::default() };
@@ -60,7 +59,7 @@ impl SettleTracker {
         settling
     }
 
-    /// Notes that the caller has seen trouble.
+    /// Records that the caller saw a problem at `now_ms`, which restarts the quiet period.
     pub(crate) const fn disturb(&mut self, now_ms: u64) {
         self.disturbed_ms = Some(now_ms);
     }
@@ -101,8 +100,8 @@ impl SettleTracker {
         all
     }
 
-    /// The leases that were in use, and have not been renewed since the first look. A crashed operator does nothing until its own
-    /// lease has expired.
+    /// Returns the leases that were in use but have not been renewed since the first poll. A restarted operator does nothing until
+    /// its old lease has expired.
     fn unrenewed_leases(&mut self, objects: &Objects, now_ms: u64) -> Vec<String> {
         let mut unrenewed = Vec::new();
         for object in objects.leases.iter().filter(|lease| !lease.spec.holder_identity.is_empty()) {
@@ -144,7 +143,7 @@ fn members(objects: &Objects) -> BTreeSet<String> {
     own.map(|one| one.uid.clone()).chain(generations).chain(holders).collect()
 }
 
-/// The pods that an operator has yet to replace, after it has changed their set.
+/// Returns the pods that an operator has yet to replace after updating their workload.
 fn outdated_pods(objects: &Objects) -> impl Iterator<Item = &Pod> {
     objects.long_running_pods().filter(|pod| {
         objects.top_owner(pod).is_some() && objects.workload_of(pod).is_some_and(|set| set.is_newer_than(pod))
@@ -176,8 +175,8 @@ fn missing_pods(objects: &Objects) -> impl Iterator<Item = String> {
     objects.workloads.iter().filter_map(shortfall).chain(others.map(|pod| format!("pod/{}", pod.name())))
 }
 
-/// Reports a Deployment with old pods, which stay ready while a new one is refused. With `minReadySeconds`, the rollout may only
-/// be waiting.
+/// Reports a Deployment that still has old pods. They stay ready even if a new pod is rejected. With `minReadySeconds`, the rollout
+/// may just be waiting, so it counts as progress.
 fn unfinished_rollout(deployment: &Workload) -> Option<Unsettled> {
     let (all, updated) = (deployment.status.replicas, deployment.status.updated_replicas);
     (updated < all && !deployment.spec.paused).then(|| Unsettled {
@@ -186,12 +185,12 @@ fn unfinished_rollout(deployment: &Workload) -> Option<Unsettled> {
     })
 }
 
-/// The Jobs, except those of CronJobs, which keep coming.
+/// Returns the Jobs that no CronJob owns. A CronJob keeps creating Jobs, so they never settle.
 fn own_jobs(objects: &Objects) -> impl Iterator<Item = &Job> {
     objects.jobs.iter().filter(|job| job.metadata.owner_references.iter().all(|owner| owner.kind != "CronJob"))
 }
 
-/// The failed Jobs without an owner. An operator may retry its own.
+/// Returns the failed Jobs that have no owner. Owned Jobs are skipped, because an operator may retry them.
 pub(crate) fn failed_jobs(objects: &Objects) -> impl Iterator<Item = &Job> {
     objects.jobs.iter().filter(|job| job.has_failed() && job.metadata.owner_references.is_empty())
 }

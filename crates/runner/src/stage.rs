@@ -43,7 +43,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 pub struct Stage<'a> {
     session: &'a mut Session,
     live: Live,
-    /// The first values of the picks, which loads and expectations keep.
+    /// The initial values of the picks. Loads and expectations keep using them even if a step picks again.
     picked: BTreeMap<String, String>,
     /// When the loads with a model were last started.
     resumed_ms: u64,
@@ -76,7 +76,7 @@ const fn provisional_place(index: usize) -> Place {
 }
 
 impl<'a> Stage<'a> {
-    /// Fills in the picks of a run state, and begins to watch their roles. [`Self::close`] must follow.
+    /// Opens a stage with the picks of `run_state`, and starts watching their roles. The caller must call [`Self::close`] afterwards.
     pub fn open(session: &'a mut Session, run_state: &mut RunState) -> Result<Self, CliError> {
         let steps = &mut session.steps;
         steps.picked.clone_from(&run_state.picked);
@@ -151,7 +151,7 @@ impl<'a> Stage<'a> {
         Ok(Ok(()))
     }
 
-    /// Lets the times and the events of the steps count from now, and returns that time.
+    /// Makes the current time the origin for the steps' times and events, and returns it.
     fn begin_steps(&mut self) -> u64 {
         let (steps, at_ms) = (&mut self.session.steps, now_ms());
         steps.began = Instant::now();
@@ -202,7 +202,7 @@ impl<'a> Stage<'a> {
         Ok(halted)
     }
 
-    /// Stops the loads and the watch of roles, and adds their results and the steps to `facts`. An error comes from a load.
+    /// Stops the loads and the role watcher, and adds their results and the executed steps to `facts`. Any error comes from a load.
     pub async fn close(mut self, facts: &mut Facts) -> Result<(), CliError> {
         facts.roles = self.live.clients.primaries();
         let failure;
@@ -222,7 +222,7 @@ impl<'a> Stage<'a> {
         &self.live.scenario
     }
 
-    /// Begins an episode, once the loads have warmed up. Each load with clients in one of these pods gets a further reader there.
+    /// Begins an episode once the loads have warmed up. Each load gets an extra reader in each of `reader_pods` where it has clients.
     pub async fn begin(&mut self, reader_pods: &[String]) -> Result<(), CliError> {
         let mut episode = RunState::new();
         episode.picked.clone_from(&self.picked);
@@ -268,8 +268,8 @@ impl<'a> Stage<'a> {
         self.session.steps.last_done(|_| true)?.error
     }
 
-    /// Waits between two steps until the recovery is decided, and returns whether the programs have recovered. If they have not, that
-    /// is the result of the episode, and no step may follow.
+    /// Waits between two steps until the recovery is decided, and returns whether the programs have recovered. A failed recovery
+    /// becomes the episode's result, and no step may follow.
     pub async fn wait_for_recovery(&mut self) -> Result<bool, CliError> {
         let watcher =
             self.live.watcher(&**self.cluster(), &self.session.logs).expect("invariant: a stage has a baseline");
@@ -306,8 +306,8 @@ impl<'a> Stage<'a> {
         self.session.steps.end_faults().await
     }
 
-    /// Ends the episode, and returns it as a run of `source`, which must list the executed steps. Its histories reach back to the
-    /// start of the cluster, so the loss of an old write is seen.
+    /// Ends the episode, and returns it as a run of `source`, which must list the executed steps. The histories go back to the
+    /// start of the cluster, so that the loss of an old write is detected.
     pub async fn finish(&mut self, source: Source, rest_ms: u64) -> Result<Timeline, CliError> {
         self.repetitions.shutdown().await;
         let mut episode = std::mem::take(&mut self.episode);
@@ -327,7 +327,7 @@ impl<'a> Stage<'a> {
         }
     }
 
-    /// Sets the scenario of an episode's run, and attributes each fault to the line of its step there.
+    /// Sets `source` as the scenario of an episode's timeline, and attributes each fault to the line of its step in `source`.
     fn with_source(&self, mut run: Timeline, source: Source) -> Result<Timeline, CliError> {
         let in_file = |error: scenario::Error| CliError::in_file(&source.path, error);
         let steps = Scenario::parse(&source, &run.picked).map_err(in_file)?.steps;

@@ -31,9 +31,9 @@ const LATE_MS: u64 = 1_000;
 const OUTPUT_BYTES_MAX: usize = 32 * 1024;
 /// The pause before a step is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
-/// The shortest pause between two looks at the faults that end by themselves.
+/// The minimum interval between polls while waiting for timed faults to end.
 const FAULTS_PAUSE_MS: u64 = 20;
-/// Lets a deletion succeed whose first try has timed out. kubectl and Helm have this flag, too.
+/// Lets a retried deletion succeed if the timed-out first attempt already deleted the object. kubectl and Helm have this flag, too.
 const IGNORE_NOT_FOUND: &str = "--ignore-not-found";
 
 /// The interpreter of the steps of one run.
@@ -47,10 +47,10 @@ pub(crate) struct Steps {
     pub(crate) has_picked_again: bool,
     pub(crate) seed: u64,
     pub(crate) began: Instant,
-    /// The beginning of the previous step, from which events count.
+    /// When the previous step began. Only events since then can trigger the next step.
     pub(crate) previous_ms: u64,
     pub(crate) observations: Arc<Observations>,
-    /// The name of the pod of the present step's last event.
+    /// The name of the pod in which the current step's last event occurred.
     pub(crate) event_pod: Option<String>,
     /// Whether the output of the steps is printed.
     pub(crate) is_shown: bool,
@@ -64,7 +64,7 @@ impl Steps {
         std::mem::take(&mut *self.done.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Runs each step when it is due. Ends with the first that fails, unless it may fail.
+    /// Runs each step when it is due. Stops at the first failed step that does not have `mayFail`.
     pub(crate) async fn run(&self, steps: Vec<Step>, watcher: Option<Watcher<'_>>) -> Result<(), CliError> {
         self.clone().run_in_turn(steps, watcher).await
     }
@@ -86,7 +86,7 @@ impl Steps {
         repetitions.join_all().await.into_iter().collect()
     }
 
-    /// Executes a step that is due. One with `when: recovers` needs a `watcher`.
+    /// Executes a step that is due. A step with `when: recovers` needs a `watcher`.
     pub(crate) async fn execute(
         &mut self,
         step: Step,
@@ -105,9 +105,10 @@ impl Steps {
         }
     }
 
-    /// Resolves the picks of a step, waits for its `when`, and fills in the results. `None` if that fails, and the step may fail.
+    /// Resolves a step's picks, waits for its `when`, and substitutes the results into it. Returns `None` if any of this fails and
+    /// the step has `mayFail`.
     async fn prepare(&mut self, mut step: Step, watcher: Option<Watcher<'_>>) -> Result<Option<Step>, CliError> {
-        // During a recovery, roles still move.
+        // Roles can still change during a recovery, so a step that waits for one resolves its picks afterwards.
         let picks_late = step.awaits_recovery();
         if !picks_late && !self.pick_again(&step).await? {
             return Ok(None);
@@ -138,13 +139,13 @@ impl Steps {
         values
     }
 
-    /// Waits for the operator of the scenario, if a fault has just disturbed it. Returns whether one has.
+    /// Waits for the scenario's operator if a fault has just disturbed it. Returns whether it had to wait.
     async fn let_operator_recover(&self) -> Result<bool, CliError> {
         let Some(operator) = &self.operator else { return Ok(false) };
         operator.recovery().await
     }
 
-    /// Waits until the operator has done the work of all steps so far. If it does not come to rest, returns what it does.
+    /// Waits until the operator has processed all steps so far. If it does not become idle, returns a description of its activity.
     pub(crate) async fn let_operator_rest(&self) -> Result<Option<String>, CliError> {
         let Some(operator) = &self.operator else { return Ok(None) };
         operator.rest(self.last_done(|_| true).map_or_else(now_ms, |step| step.at_ms + step.took_ms)).await
@@ -160,7 +161,7 @@ impl Steps {
         )
     }
 
-    /// Refuses the loads that a confined run must not have.
+    /// Rejects the scenario if it has a load that the archive's confinement forbids.
     fn confine(&self, scenario: Scenario) -> Result<Scenario, CliError> {
         if let Some(confinement) = self.archive.as_ref().and_then(|archive| archive.confinement.as_ref()) {
             confinement.check_loads(&scenario)?;
@@ -192,7 +193,7 @@ impl Steps {
         Ok(picked)
     }
 
-    /// Returns whether the step is to be executed.
+    /// Resolves the step's picks again. Returns whether the step should be executed.
     async fn pick_again(&mut self, step: &Step) -> Result<bool, CliError> {
         if step.picks.is_empty() {
             return Ok(true);
@@ -212,7 +213,7 @@ impl Steps {
         }
     }
 
-    /// Returns whether the step is to be executed.
+    /// Waits for each trigger in the step's `when`. Returns whether the step should be executed.
     async fn wait_for_all(&mut self, step: &Step, watcher: Option<Watcher<'_>>) -> Result<bool, CliError> {
         let mut until = after(Instant::now(), step.within_ms);
         for when in &step.when {
@@ -264,7 +265,7 @@ impl Steps {
         let late =
             step.at_ms.filter(|at_ms| step.when.is_empty() && at_ms.saturating_add(LATE_MS) <= self.elapsed_ms());
         match late {
-            // The command may have passwords, and the progress of a stage is often kept in the log of a job.
+            // Do not print the setup command: it may contain passwords, and a stage's output often ends up in a CI log.
             _ if place.field == SETUP && !self.is_shown => {}
             _ if place.field == SETUP => print::note(format!("setup: {text}")),
             Some(at_ms) => self.announce(&format!("{text} (planned for +{})", duration::format_ms(at_ms))),
@@ -294,14 +295,14 @@ impl Steps {
         };
         match outcome {
             Ok(()) => Ok(()),
-            // The refusal of a fault has its own reason and hint, and the state of its target adds nothing.
+            // A rejected fault has its own reason and hint, so the state of its target is not added.
             Err(error) if step.action.injection().is_some() => self.fail(place, may_fail, error),
-            // The objects are explained now, because their state changes as soon as the faults end.
+            // Describe the objects now, because their state changes as soon as the faults end.
             Err(error) => self.explain(self.fail(place, may_fail, error), Some(&step.action)).await,
         }
     }
 
-    /// Carries out a step that is no fault, as often as it may be tried. Only the output of the last try is shown.
+    /// Executes a step that injects no fault, retrying as the step allows. Only the output of the last attempt is shown.
     async fn run_command(&self, step: &mut Step) -> Result<(), CliError> {
         if step.has_verb("get") && step.names_secret() {
             // The watch of the run may not have received the newest Secrets yet.
@@ -352,7 +353,7 @@ impl Steps {
         outcome.map(drop)
     }
 
-    /// Returns the error of a step that has failed, unless it may.
+    /// Returns the error of a failed step, with its position and time. If `may_fail` is set, only prints the error.
     fn fail(&self, place: Place, may_fail: bool, error: CliError) -> Result<(), CliError> {
         if may_fail {
             print::note(format!("the step failed, which the scenario allows: {error}"));
@@ -362,7 +363,7 @@ impl Steps {
         Err(CliError { message: format!("{place}, failed at +{at}: {}", error.message), ..error })
     }
 
-    /// Adds to an error the reasons for the state of the objects that an action names.
+    /// If `outcome` is an error, appends why the objects named in `action` are in their current state.
     async fn explain(&self, outcome: Result<(), CliError>, action: Option<&Action>) -> Result<(), CliError> {
         let (Err(error), Some(action)) = (&outcome, action) else { return outcome };
         let (reasons, error) = (self.cluster.explain(action).await, error.clone());
@@ -389,7 +390,7 @@ fn after(from: Instant, ms: u64) -> Instant {
     from.checked_add(Duration::from_millis(ms)).unwrap_or(from)
 }
 
-/// Whether a command begins or ends a lasting fault of an account.
+/// Whether a command starts or ends an ongoing fault of a service account: stale, lag, down or isolate.
 fn changes_a_view(injection: &Injection) -> bool {
     matches!(injection, Injection::Stale { .. } | Injection::Lag(_) | Injection::Down(_) | Injection::Isolate(_))
         || injection.heals_account()
@@ -402,7 +403,7 @@ async fn within(limit_ms: Option<u64>, command: impl Future<Output = Result<u8, 
 }
 
 impl Steps {
-    /// Waits until the faults of the scenario that have a time have ended.
+    /// Waits until every fault that has a duration has ended.
     pub(crate) async fn wait_for_timed_faults(&self) -> Result<(), CliError> {
         let mut is_said = false;
         loop {
@@ -421,7 +422,7 @@ impl Steps {
         }
     }
 
-    /// Ends the faults of the scenario. First those of links and disks, so that the processes that are started reach the others.
+    /// Ends the scenario's faults. Network and disk faults end first, so that restarted processes can reach their peers.
     pub(crate) async fn end_faults(&self) -> Result<(), CliError> {
         loop {
             let faults = self.cluster.active_faults().await?;
@@ -429,7 +430,7 @@ impl Steps {
                 return Ok(());
             };
             if let Err(error) = self.cluster.heal(&fault).await {
-                // It may have ended by itself meanwhile.
+                // The fault may have expired in the meantime.
                 let is_left = self.cluster.active_faults().await?.iter().any(|left| left.id == fault.id);
                 if is_left {
                     return Err(error);

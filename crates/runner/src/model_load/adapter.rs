@@ -21,9 +21,9 @@ use crate::containers::{Command, Container, EnvChanges, Output, read_errors, rea
 const START_WITHIN: Duration = Duration::from_secs(30);
 /// How long a long-running program may take to exit after its input is closed.
 const END_WITHIN: Duration = Duration::from_millis(200);
-/// A user's program that has only failed for this long is restarted, because it may be stuck on a dead connection.
+/// A user's program is restarted once all its operations have failed for this long, because it may be stuck on a dead connection.
 const FAILING_MAX: Duration = Duration::from_secs(10);
-/// How much of an answer that cannot be understood is quoted.
+/// The maximum number of characters quoted from a response that cannot be parsed.
 const QUOTED_CHARS_MAX: usize = 200;
 
 /// A description of the value that was expected in place of an invalid one.
@@ -39,7 +39,7 @@ pub(super) struct Adapter<'a> {
     env: &'a EnvChanges,
     pub(super) container: &'a Container,
     timeout: Duration,
-    /// The running program. It is dropped after a timeout, because a late response would be taken for that of the next operation.
+    /// The running program. It is dropped after a timeout, because a late response would be mistaken for the next operation's response.
     program: Option<Program>,
     /// A counter that is incremented to close the connections, and its value at the last request.
     closings: (Arc<AtomicU64>, u64),
@@ -112,8 +112,10 @@ impl<'a> Adapter<'a> {
         response
     }
 
-    /// Starts a ready-made client ahead of an operation. Otherwise the start would count towards the operation's timeout, and on
-    /// a busy machine each timeout would cause the next.
+    /// Starts a ready-made client before an operation.
+    ///
+    /// Otherwise its startup would count towards the operation's timeout, and on a busy machine each timeout would force a restart
+    /// that times out again.
     pub(super) async fn warm_up(&mut self) {
         let (count, known) = &mut self.closings;
         if std::mem::replace(known, count.load(Ordering::Relaxed)) != *known {
@@ -124,8 +126,8 @@ impl<'a> Adapter<'a> {
         }
     }
 
-    /// Lets the program exit by itself. A killed one keeps its container from ending until the machine's init process has reaped
-    /// it.
+    /// Closes the program's streams, and lets it exit by itself. A killed program would keep its container from ending until the
+    /// host's init process reaps it.
     pub(super) async fn close(self) {
         if let Some(Program { command: Command { mut process, stdin, stdout, stderr }, .. }) = self.program {
             drop((stdin, stdout, stderr));
@@ -178,7 +180,7 @@ impl<'a> Adapter<'a> {
 
     /// Sends a request to the long-running program. `read` converts the value of an acknowledgement.
     async fn ask(&mut self, request: String, read: impl Fn(&Value) -> Result<Value, Expected>) -> io::Result<Response> {
-        // A ready-made client is no process of the container, so a pause does not stop it.
+        // A ready-made client runs outside the container, so pausing the container does not stop the client.
         self.container.wait_while_paused().await;
         if let Some(program) = &mut self.program
             && program.has_said_more().await
@@ -197,7 +199,7 @@ impl<'a> Adapter<'a> {
         if self.settings.is_some() || response.answer.reason().is_none() || response.role.is_some() {
             program.worked_at = Instant::now();
         }
-        // After an unknown outcome, a late response may follow. It would be taken for that of the next operation.
+        // After an unknown outcome, drop the program: a late response would be mistaken for the next operation's response.
         self.program = Some(program).filter(|program| {
             !matches!(response.answer, Answer::Unknown(_)) && program.worked_at.elapsed() < FAILING_MAX
         });
@@ -206,7 +208,7 @@ impl<'a> Adapter<'a> {
 }
 
 impl Program {
-    /// Whether it has printed something, or has ended, since its last answer.
+    /// Whether the program has printed anything or exited since its last response.
     async fn has_said_more(&mut self) -> bool {
         tokio::select! {
             biased;
@@ -247,7 +249,7 @@ impl Program {
     }
 }
 
-/// A value that was read. Holdfast writes numbers, and many databases return them as text.
+/// Parses a value that was read. Holdfast writes numbers, but many databases return them as text.
 fn of_text(text: &str) -> Value {
     text.parse::<u64>().ok().filter(|number| number.to_string() == text).map_or_else(|| text.into(), Into::into)
 }
@@ -293,7 +295,7 @@ fn of_reply(line: &str, read: impl Fn(&Value) -> Result<Value, Expected>) -> Res
     })
 }
 
-/// The value that is recorded for an acknowledged operation.
+/// Returns the value to record for an acknowledged operation.
 fn of_value(model: Model, request: &Request, value: &Value) -> Result<Value, Expected> {
     match (request.function, model) {
         (Function::Read, Model::Set) => of_list(value),
@@ -315,8 +317,8 @@ fn of_list(value: &Value) -> Result<Value, Expected> {
     value.as_array().ok_or("a list as `value`")?.iter().map(of_scalar).collect()
 }
 
-/// Validates the steps of a transaction. A read that is still null was not filled in; taking it for an empty list would raise a
-/// false alarm.
+/// Validates the steps of a transaction. A read whose value is still null is invalid, because treating it as an empty list would
+/// raise a false alarm.
 fn of_steps(asked: &Value, answered: &Value) -> Result<Value, Expected> {
     const EXPECTED: Expected = "the steps of the request as `value`, with a list in each read";
     let both = asked.as_array().zip(answered.as_array());

@@ -1,4 +1,5 @@
-//! The client that writes through the entrance of a load, from a pod of its own. It shares the data and the history with the others.
+//! The application client, which writes through a load's entrance from its own pod. It shares the data and the history with the
+//! load's other clients.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -22,9 +23,9 @@ use super::recorder::Request;
 use crate::containers::Container;
 use crate::{ClientPods, Cluster, now_ms};
 
-/// The values that are written to try an entrance. A recipe has only one set, so its load ignores them.
+/// The values that are written to test an entrance. A recipe has only one set, so its load must ignore these values.
 pub const TRIAL_VALUES: Range<u64> = 1_000_000_000..1_000_010_000;
-/// A new connection costs a server much more than a write.
+/// The minimum interval between the application's writes, because a new connection costs a server much more than a write.
 const EVERY_MS_MIN: u64 = 200;
 /// How long a write through an entrance may take to show in a pod.
 const ARRIVAL_WITHIN: Duration = Duration::from_secs(5);
@@ -52,7 +53,7 @@ pub(crate) async fn start_pod(
         let pods = cluster.members(&own).await?;
         let mut attempts = cluster.containers()?;
         attempts.retain(|one| pods.contains_key(&one.pod) && is_of_user(&one.name));
-        // A command that the image lacks ends at once.
+        // A container exits at once if its image lacks the command, so require one second of uptime.
         let is_steady = |one: &Container| image.is_none() || one.since_ms + 1_000 <= now_ms();
         match attempts.pop() {
             Some(last) if last.is_alive() && is_steady(&last) => return Ok(last),
@@ -107,7 +108,7 @@ impl Shared {
         Ok(self.cluster.containers()?.into_iter().rfind(is_own))
     }
 
-    /// A probe that connects through the current address of the entrance. `None` while the load has none.
+    /// Returns a probe that connects through the entrance's current address, or `None` while the load has no entrance.
     pub(super) fn application_probe(&self, probe: &Probe) -> Option<Probe> {
         let entrance = &probe.model.entrance;
         Some(probe.through(&entrance[self.address_changes.load(Ordering::Relaxed).checked_rem(entrance.len())?]))

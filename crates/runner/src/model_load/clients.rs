@@ -1,4 +1,4 @@
-//! Runs clients in every running container of a load's pods. If a pod runs twice, both copies get clients.
+//! Runs clients in every running container of a load's pods. If two instances of a pod run at once, both get clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -35,7 +35,7 @@ use crate::{ClientPods, Cluster, Member, now_ms, roles};
 
 /// How often new containers are looked for.
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// How long the servers may take to list the pods while there may be faults.
+/// The timeout for listing pods while faults may be active.
 const LIST_WITHIN: Duration = Duration::from_secs(1);
 /// How long a server may take to make a table, and to sync it.
 const PREPARE_WITHIN: Duration = Duration::from_secs(30);
@@ -43,19 +43,19 @@ const PREPARE_WITHIN: Duration = Duration::from_secs(30);
 const LAST_READS_PAUSE: Duration = Duration::from_secs(1);
 /// The pause before the first round of final reads in an episode, which is shorter than in a whole run.
 const QUICK_READS_PAUSE: Duration = Duration::from_millis(200);
-/// The least time from an operation that was not acknowledged to the next one. A server that is down refuses very quickly.
+/// The minimum delay after an unacknowledged operation. Without it, a client would spin on a server that is down.
 const FAILURE_PAUSE: Duration = Duration::from_millis(10);
-/// How long an entrance must accept all writes. A Service that also leads to a replica fails some within this time.
+/// How long an entrance must accept all writes to count as working. A Service that also routes to a replica fails some in this time.
 const ENTRANCE_STEADY_MS: u64 = 4_000;
-/// A load with more clients at a time is refused.
+/// The maximum number of concurrent clients. A load that needs more is rejected.
 const CLIENTS_MAX: usize = 256;
 
 /// How the final reads are made.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Pace {
-    /// In one pod after another.
+    /// Read from one pod after another.
     Calm,
-    /// Sooner, and in all pods side by side.
+    /// Start sooner, and read from all pods concurrently.
     Quick,
 }
 
@@ -86,11 +86,11 @@ pub(super) struct Shared {
     members: Mutex<Members>,
     /// `None` unless the load has a ready-made client.
     target: Option<Target>,
-    /// The probe with the current pods and entrance, and with the password that was last read from the Secret.
+    /// The current probe. It has the current pods and entrance, and the password that was last read from the Secret.
     probe: Mutex<Arc<Probe>>,
     servers: Mutex<Servers>,
     ended_faults: AtomicUsize,
-    /// The reason why a client cannot judge its server.
+    /// The reason why the client does not support its server, once a client has reported one.
     unsupported: OnceLock<String>,
     observations: Arc<Observations>,
     writes: Mutex<Writes>,
@@ -98,7 +98,7 @@ pub(super) struct Shared {
     episode_readers: Mutex<BTreeMap<String, bool>>,
     /// `NAMESPACE/NAME` of the application's pod.
     pub(super) application_pod: Option<String>,
-    /// How often the application has turned to the next address of its entrance.
+    /// How often the application has switched to the next address of its entrance.
     pub(super) address_changes: AtomicUsize,
     /// Whether replicas must catch up, and the clients must not delay a pod's shutdown.
     must_settle: bool,
@@ -116,7 +116,7 @@ struct Epoch {
 
 #[derive(Debug, Default)]
 struct Members {
-    /// Each pod that has ever had the load's labels. None is removed, because the API server may be unreachable.
+    /// Every pod that has ever matched the load's labels. Entries are never removed, because the API server may be unreachable.
     pods: BTreeMap<String, Member>,
     /// The uid of the first pod with each name.
     first_uids: BTreeMap<String, u64>,
@@ -134,7 +134,7 @@ pub(super) fn turns(every_ms: u64) -> Interval {
     turns
 }
 
-/// Returns false if the client must stop instead.
+/// Waits for the next tick. Returns false if the client must stop instead.
 pub(super) async fn next_turn(turns: &mut Interval, must_stop: &mut watch::Receiver<bool>) -> bool {
     tokio::select! {
         biased;
@@ -144,7 +144,7 @@ pub(super) async fn next_turn(turns: &mut Interval, must_stop: &mut watch::Recei
 }
 
 impl ModelClients {
-    /// Returns when all pods of the load run, and a ready-made client has its table.
+    /// Starts the clients. Returns once all pods of the load are running and, for a ready-made client, the table exists.
     pub(crate) async fn start(
         (load, model): (&Load, &ModelLoad),
         cluster: Arc<dyn Cluster>,
@@ -207,7 +207,7 @@ impl ModelClients {
         Ok(clients)
     }
 
-    /// Starts clients in all containers. Earlier ones must have finished.
+    /// Starts clients in all containers. The previous clients must have finished.
     pub(crate) fn resume(&mut self) {
         self.must_stop.send_replace(false);
         self.supervisor.spawn(Arc::clone(&self.shared).supervise(self.must_stop.subscribe()));
@@ -241,11 +241,11 @@ impl ModelClients {
         &self.shared.load.name
     }
 
-    /// Waits up to `ready` until a write is acknowledged, and the clients in each pod have had a response. The verdict names
-    /// those without one.
+    /// Waits, for at most the `ready` timeout, until a write is acknowledged and the clients in each pod have had a response. The
+    /// verdict names the clients that had none.
     pub(crate) async fn wait_for_answers(&mut self) -> Result<(), CliError> {
         let load = &self.shared.load;
-        // A slow load has only its first operation within `ready`, so wait no longer than for that.
+        // A slow load performs only its first operation within `ready`, so wait no longer than that operation's timeout.
         let within_ms = if load.every_ms < self.ready_ms { self.ready_ms } else { load.timeout_ms.min(self.ready_ms) };
         let began = Instant::now();
         let mut is_announced = false;
@@ -270,13 +270,14 @@ impl ModelClients {
         }
     }
 
-    /// Whether its operations are frequent enough to wait for one.
+    /// Whether the load's operations are frequent enough that waiting for the next one is practical.
     fn is_frequent(&self) -> bool {
         self.shared.load.every_ms
             < self.shared.model.settle_ms.unwrap_or(0).max(SETTLE_MS_DEFAULT.min(self.ready_ms / 2))
     }
 
-    /// Without a running pod there is no client, and then the lack of writes says nothing about the program.
+    /// Whether the last acknowledged write began before `since_ms`. False if no pod is running: there are no clients then, so the
+    /// lack of writes says nothing about the program.
     pub(crate) fn is_stalled(&self, since_ms: u64) -> bool {
         let has_clients = !self.shared.running_pods().is_empty();
         has_clients
@@ -291,7 +292,7 @@ impl ModelClients {
         is_stalled.then(|| format!("the {APPLICATION} through {entrance}"))
     }
 
-    /// Describes the entrance, if it has accepted a write since this time, but failed others shortly before its last one.
+    /// Describes the entrance if it has accepted a write since `since_ms`, but has not yet gone `ENTRANCE_STEADY_MS` without a failure.
     pub(crate) fn failing_entrance(&self, since_ms: u64) -> Option<String> {
         let entrance = self.shared.probe().model.entrance.first()?.place();
         let recorder = lock(&self.shared.recorder);
@@ -300,7 +301,7 @@ impl ModelClients {
         (entered_ms < refused_ms + ENTRANCE_STEADY_MS).then(|| format!("the entrance {entrance} (some writes fail)"))
     }
 
-    /// If writes succeed, and a pod has none from this time on: when its data last changed.
+    /// Returns when the pod's data last changed, if writes have succeeded since `since_ms` but the pod has none of them.
     pub(crate) fn behind_since(&self, pod: &str, since_ms: u64) -> Option<u64> {
         let has_clients = lock(&self.shared.members).pods.contains_key(pod);
         let must_follow = self.shared.must_settle && has_clients && self.is_frequent();
@@ -312,7 +313,7 @@ impl ModelClients {
         std::mem::take(&mut lock(&self.shared.closed_connections))
     }
 
-    /// Moves to the pods, the login and the entrance of `then`, if it names this step.
+    /// Switches to the pods, the login and the entrance in the load's `then` field, if that field names this step.
     pub(crate) async fn follow_step(&self, name: &str) -> Result<(), CliError> {
         let shared = &self.shared;
         let Some((_, next)) = shared.model.then.as_ref().filter(|(step, _)| step == name) else { return Ok(()) };
@@ -327,18 +328,18 @@ impl ModelClients {
     pub(crate) fn is_silent(&self, pod: &str, since_ms: u64) -> bool {
         let has_clients = lock(&self.shared.members).pods.contains_key(pod);
         let recorder = lock(&self.shared.recorder);
-        // If some pod gave no response before the faults, replicas may never respond, and this pod may have become one. A replica
-        // may also respond only to reads.
+        // Expect responses only if every pod responded before the faults. Otherwise replicas may never respond, and this pod may
+        // now be a replica. Reads must also still be allowed, because a replica may respond only to reads.
         let expects_answers = has_clients && self.have_all_answered && self.is_frequent() && recorder.may_read();
         expects_answers && recorder.answered_ms.get(pod).is_none_or(|at_ms| *at_ms < since_ms)
     }
 
-    /// Lets no client begin another operation.
+    /// Signals all clients to stop before their next operation.
     pub(crate) fn stop(&self) {
         self.must_stop.send_replace(true);
     }
 
-    /// After [`Self::stop`]: waits for the present operations, and reads all the data once more, except in the `skipped` pods.
+    /// Waits for the operations in flight, then reads all data once more, except in the `skipped` pods. Call [`Self::stop`] first.
     pub(crate) async fn finish(&mut self, pace: Pace, skipped: &BTreeSet<String>) -> Result<(), CliError> {
         let stopped = std::mem::take(&mut self.supervisor).join_all().await.into_iter().collect::<Result<(), _>>();
         let finished = self.shared.read_last(pace, skipped).await.and(stopped).and(self.shared.check_support());
@@ -363,7 +364,7 @@ impl ModelClients {
         lock(&self.shared.recorder).take(pods, versions)
     }
 
-    /// After [`Self::finish`]: returns the history so far, and forgets the readers and the primaries of the episode.
+    /// Returns the history so far, and clears the episode's readers and primaries. Call [`Self::finish`] first.
     pub(crate) fn next_episode(&self) -> (LoadHistory, Vec<Change>) {
         lock(&self.shared.episode_readers).clear();
         lock(&self.shared.servers).primaries = roles::Record::default();
@@ -374,7 +375,7 @@ impl ModelClients {
 }
 
 impl Shared {
-    /// The pods in which clients have run, unless they have pods of their own.
+    /// Returns the database pods in which clients have run. Empty if the clients run in dedicated pods.
     fn host_pods(&self) -> BTreeSet<String> {
         match self.model.image {
             Some(_) => BTreeSet::new(),
@@ -382,7 +383,7 @@ impl Shared {
         }
     }
 
-    /// The pods of the load that had a running container at the last look.
+    /// Returns the load's pods that had a running container at the last poll.
     fn running_pods(&self) -> Vec<String> {
         let members = lock(&self.members);
         members.everybody.iter().map(|one| &one.pod).filter(|pod| members.pods.contains_key(*pod)).cloned().collect()
@@ -402,7 +403,7 @@ impl Shared {
         self.unsupported.get().map_or(Ok(()), |reason| Err(CliError::refused(format!("client: {reason}"))))
     }
 
-    /// Describes the responses for which the first step still waits.
+    /// Describes the responses that are still missing before the first step can start.
     fn missing_answers(&self) -> Option<String> {
         let mut silent: Vec<String> = lock(&self.members).pods.keys().cloned().collect();
         let recorder = lock(&self.recorder);
@@ -420,7 +421,8 @@ impl Shared {
         Some(missing + &error.map(|error| format!("; the last error was {error:?}")).unwrap_or_default())
     }
 
-    /// The short name of the pod that has answered a client in `container`. `said` is its address, or the name that a program gave it.
+    /// Returns the short name of the pod that served a client in `container`. `said` identifies the server: an IP address, or a
+    /// name that the program reported.
     fn server_of(&self, said: String, container: &Container) -> Option<String> {
         // Redis Cluster redirects a client to other pods.
         let is_own = container.address.as_ref().is_none_or(|own| *own == said) || said == "127.0.0.1";
@@ -432,7 +434,7 @@ impl Shared {
         let found =
             members.everybody.iter().filter(|one| one.address.as_ref() == Some(&said) || one.pod == in_namespace);
         let pods: BTreeSet<&str> = found.map(|one| short(&one.pod)).collect();
-        // The address of a service does not tell which server is behind it, and a URL may have a password.
+        // Accept only a plain name: a Service address does not identify the server behind it, and a URL may contain a password.
         let is_name = said.starts_with(char::is_alphabetic)
             && said.chars().all(|char| char.is_alphanumeric() || "-._".contains(char));
         let name = is_name.then_some(said);
@@ -448,7 +450,7 @@ impl Shared {
         lock(&self.members).everybody.iter().find(|one| short(&one.pod) == name).map(|one| one.pod.clone())
     }
 
-    /// Notes the outcome of a write of a client in `pod`. The pod that acknowledges writes has the role of the load.
+    /// Records the outcome of a write by a client in `pod`. The pod that acknowledges writes becomes the holder of the load's role.
     fn end_write(&self, index: usize, pod: &str, request: &Request, response: &Response) {
         let outcome = WriteOutcome::from_response(request.function, response);
         let server = response.server.as_deref().and_then(|name| self.pod_named(name));
@@ -491,7 +493,7 @@ impl Shared {
         }
     }
 
-    /// Lets a ready-made client make its table, from the first pod that reaches a primary.
+    /// Creates the table of a ready-made client, trying each pod until one reaches a primary.
     async fn prepare(&self, within_ms: u64) -> Result<(), CliError> {
         let began = Instant::now();
         let mut reasons = BTreeMap::new();
@@ -534,7 +536,7 @@ impl Shared {
         }
     }
 
-    /// Whether a container runs, and the load has not moved away from its pod.
+    /// Whether the container is running and its pod is still a target of the load.
     fn has_clients(&self, container: &Container) -> bool {
         container.is_alive() && lock(&self.members).pods.contains_key(&container.pod)
     }
@@ -543,7 +545,7 @@ impl Shared {
         Arc::ptr_eq(probe, &self.probe())
     }
 
-    /// The containers of the load that run, each with the name of its clients.
+    /// Returns the load's running containers, each with the name used for its clients.
     fn running(&self) -> Result<Vec<(String, Container)>, CliError> {
         let (mut all, Members { pods, first_uids, everybody }) =
             (self.cluster.containers()?, &mut *lock(&self.members));
@@ -643,8 +645,8 @@ impl Shared {
         matches!(self.probe().model.way, ClientKind::Client(_) | ClientKind::Program(_))
     }
 
-    /// Runs one client. A write would hide the loss of a register, so the client first reads each key, in each epoch and in a new
-    /// container.
+    /// Runs one client. In each new epoch and in a new container, the client reads each key before writing it, because a write
+    /// would hide that a register has lost its value.
     async fn work(
         self: Arc<Self>,
         name: String,
@@ -661,7 +663,7 @@ impl Shared {
         loop {
             let probe = self.probe();
             let mut adapter = probe.adapter(&container, self.timeout()).closing_at(&closings);
-            // A client keeps its login while that works.
+            // A client keeps its old credentials until an operation fails.
             while !caller.has_failed || self.is_present(&probe) {
                 if !next_turn(&mut turns, &mut must_stop).await {
                     return Ok(());
@@ -701,7 +703,7 @@ impl Shared {
         })
     }
 
-    /// One turn of a client that only reads.
+    /// Performs the next read of a read-only client, if one is due.
     async fn read_once(&self, caller: &mut Caller, adapter: &mut Adapter<'_>, duty: Duty) {
         let request = lock(&self.recorder).choose_read(caller);
         if let Some(request) = request {
@@ -729,8 +731,8 @@ impl Shared {
         Arc::clone(&lock(&self.probe))
     }
 
-    /// New clients take the present value of the Secret, as a new pod of an application does. An upgrade may have changed it, with
-    /// or without the password of the server.
+    /// Reloads the password from the Secret for new clients, as a new application pod would. An upgrade may have changed the
+    /// Secret, with or without changing the server's password.
     async fn renew_password(&self) {
         let former = self.probe();
         if let Some(renewed) = self.with_present_password(&former).await {
@@ -741,7 +743,7 @@ impl Shared {
         }
     }
 
-    /// A probe with the Secret's current password. `None` if that is unchanged, or cannot be read.
+    /// Returns a probe with the Secret's current password, or `None` if the password is unchanged or cannot be read.
     async fn with_present_password(&self, probe: &Probe) -> Option<Probe> {
         let reading = self.cluster.secret_value(&probe.model.pods.namespace, probe.secret.as_ref()?);
         probe.with_password(&tokio::time::timeout(LIST_WITHIN, reading).await.ok()?.ok()?)
@@ -778,7 +780,7 @@ impl Shared {
         value
     }
 
-    /// Reads in each container, in rounds, until the data is complete or has come to rest.
+    /// Performs the final reads in each container, in rounds, until the data is complete or has stopped changing.
     async fn read_last(&self, pace: Pace, skipped: &BTreeSet<String>) -> Result<(), CliError> {
         self.renew_password().await;
         let reads = lock(&self.recorder).all_reads(true);
@@ -833,7 +835,8 @@ impl Shared {
         let mut caller = lock(&self.recorder).add_caller(name, &container.pod);
         let mut probe =
             if is_application { self.application_probe(&self.probe())? } else { Probe::clone(&self.probe()) };
-        // A replica that hangs while a client connects may have the missing writes. It must not seem to have refused.
+        // A replica that hangs while a client connects may have the missing writes. Let the operation time out first, so that the
+        // hang is not recorded as a definite failure.
         if let Some(settings) = &mut probe.settings {
             settings.connect_timeout_ms = self.load.timeout_ms.saturating_add(1_000);
         }

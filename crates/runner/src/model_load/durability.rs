@@ -1,4 +1,4 @@
-//! Asks the server of a load for the settings that may explain a loss.
+//! Queries a load's server for the durability settings that may explain lost writes.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::containers::Container;
 
 const VALUE_CHARS_MAX: usize = 200;
 
-/// Reads the durability settings. `containers` are those of the load's clients, each with the clients' name.
+/// Reads the durability settings. `containers` lists the containers in which the load's clients run, each with the clients' name.
 pub(super) async fn ask(probe: &Probe, containers: Vec<(String, Container)>, timeout: Duration) -> Option<Server> {
     let place = |container: &Container| Some((container.pod.clone(), container.name.clone()));
     let Some(client) = &probe.settings else {

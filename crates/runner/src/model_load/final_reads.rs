@@ -8,17 +8,17 @@ use scenario::model_load::SETTLE_MS_DEFAULT;
 
 /// While an acknowledged value is missing, the reads continue until nothing has changed for this long.
 const QUIET: Duration = Duration::from_secs(10);
-/// The same time if the store looks slow: no read succeeds, the replicas differ, or the newest write is missing.
+/// Replaces `QUIET` if the database seems slow: no read succeeds, the replicas differ, or the newest write is missing.
 const QUIET_IF_SLOW: Duration = Duration::from_millis(SETTLE_MS_DEFAULT);
-/// The same time if the replicas differ, and one may still be connected to a primary without power. Redis, PostgreSQL and MySQL
-/// drop such a connection after a minute.
+/// Replaces `QUIET` if the replicas differ, and one may still be connected to a primary that lost power. Redis, PostgreSQL and
+/// MySQL drop such a connection after a minute.
 const QUIET_AFTER_SILENCE: Duration = Duration::from_secs(90);
-/// The reads end after this many times the long quiet time, even if they still change.
+/// The reads stop after this multiple of the long quiet period, even if the results still change.
 const QUIET_TIMES_MAX: u32 = 10;
 /// The reads also end when they have returned this many values.
 const VALUES_MAX: usize = 10_000_000;
 
-/// The values that each container has answered with in one round. Those of a register are empty.
+/// The values that each container returned in one round of reads. For a register, the sets are empty.
 pub(super) type Round = BTreeMap<String, BTreeSet<String>>;
 
 #[derive(Debug)]
@@ -29,8 +29,8 @@ pub(super) struct FinalReads {
     settle: Option<Duration>,
     /// Whether a node without power leaves its connections open.
     has_silence: bool,
-    /// A hash of each response so far, with its container. A Service may alternate between servers that differ, so a repeated
-    /// response is no change.
+    /// A hash of each response so far, together with its container. A response seen before does not count as a change, because a
+    /// Service may alternate between servers with different data.
     answers: BTreeSet<u64>,
     changed_at: Duration,
     values: usize,
@@ -73,7 +73,8 @@ impl FinalReads {
 mod tests {
     use super::*;
 
-    /// The second in which the reads end, if the values 1 to 3 were acknowledged. `answers` has the values of each container.
+    /// Returns the second at which the final reads stop. The writes 1 to 3 are acknowledged, and `answers(second)` is what each
+    /// container returns.
     fn last_second(settle: Option<Duration>, answers: fn(u64) -> Vec<Vec<u64>>) -> u64 {
         last_second_of(FinalReads::new(acknowledged(), settle, false), answers)
     }

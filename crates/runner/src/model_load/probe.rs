@@ -38,7 +38,7 @@ pub struct Probe {
     pub(super) recipe: Option<Recipe>,
 }
 
-/// What a client of another cluster needs to read the same data.
+/// The table and the password that a client in another cluster needs to read the same data.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Access {
     table: Option<String>,
@@ -51,14 +51,14 @@ pub struct Refusal {
     pub reason: String,
     /// Whether another attempt is useless, because the server has rejected the login or cannot be tested.
     pub is_final: bool,
-    /// Whether the client lacks something that the server needs.
+    /// Whether the failure is due to the client, which lacks something that the server requires.
     pub is_of_client: bool,
-    /// Whether a working server has refused because of its role.
+    /// Whether a healthy server rejected the request because of its role.
     pub is_of_replica: bool,
 }
 
 impl Refusal {
-    /// A refusal that a retry may overcome.
+    /// Creates a transient refusal, for which a retry may succeed.
     pub(crate) fn passing(reason: impl Into<String>) -> Self {
         Self { reason: reason.into(), is_final: false, is_of_client: false, is_of_replica: false }
     }
@@ -80,7 +80,7 @@ impl Probe {
         Self::new(load, password)?.with_present_certificate(cluster).await
     }
 
-    /// Reads the certificate of its clients from its Secret, if it names one.
+    /// Reads the client certificate from its Secret, if the load names one.
     pub(super) async fn with_present_certificate(self, cluster: &dyn Cluster) -> Result<Self, CliError> {
         let ClientKind::Client(database) = &self.model.way else { return Ok(self) };
         let Some(secret) = &database.certificate else { return Ok(self) };
@@ -175,7 +175,7 @@ impl Probe {
         Ok(values.as_array().into_iter().flatten().filter(is_of_load).cloned().collect())
     }
 
-    /// A probe for the same data, as the load in `then` reaches it. It has no password yet.
+    /// Returns a probe that reaches the same data with `next`, the settings in the load's `then` field. The probe has no password yet.
     pub(super) fn handed_to(&self, load: &Load, next: &ModelLoad) -> Result<Self, CliError> {
         let mut probe = Self::new(&Load { model: Some(next.clone()), ..load.clone() }, None)?;
         if let Some((new, old)) = probe.settings.as_mut().zip(self.settings.as_ref()) {
@@ -184,7 +184,7 @@ impl Probe {
         Ok(probe)
     }
 
-    /// A probe for the same data, through an address of the entrance.
+    /// Returns a probe that reaches the same data through an address of the entrance.
     pub(super) fn through(&self, address: &Address) -> Self {
         let mut probe = self.clone();
         match (address, &mut probe.settings) {
@@ -264,7 +264,7 @@ fn way_of(recipe: &Recipe) -> ClientKind {
     ClientKind::Commands { lines, fails_with: recipe.fails_with.clone() }
 }
 
-/// The settings that all clients of one run share. The cluster completes them for each container.
+/// Builds the settings that all clients of one run share. The cluster fills in the rest for each container.
 fn settings(database: &Database, load: &Load, password: Option<String>) -> Settings {
     let name: String = load.name.replace(['-', '.'], "_").chars().take(NAME_CHARS_MAX).collect();
     Settings {

@@ -17,7 +17,7 @@ use crate::now_ms;
 
 /// The clients stop when a load has this many operations.
 const OPERATIONS_MAX: usize = 1_000_000;
-/// The limit for transactions, which take more memory.
+/// Replaces `OPERATIONS_MAX` for transactions, which take more memory.
 const TRANSACTIONS_MAX: usize = 250_000;
 /// How often each client reads the whole set.
 const SET_READ_EVERY: Duration = Duration::from_secs(1);
@@ -56,7 +56,7 @@ impl Request {
 /// The outcome of an operation.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Answer {
-    /// It succeeded, with the value of a read or the steps of a transaction.
+    /// The operation succeeded. Holds the value of a read or the steps of a transaction.
     Done(Value),
     Failed(String),
     Unknown(String),
@@ -70,11 +70,11 @@ pub(super) struct Response {
     pub(super) answer: Answer,
     /// The name or the address of the server that has answered.
     pub(super) server: Option<String>,
-    /// The role because of which the server refused, such as `replica`.
+    /// The server's role, such as `replica`, if that was why it rejected the operation.
     pub(super) role: Option<String>,
-    /// The error that the program took for an empty result, in an acknowledged read.
+    /// For an acknowledged read, the error that the program treated as an empty result.
     pub(super) error: Option<String>,
-    /// Whether the server is one that the client cannot judge.
+    /// Whether the client does not support this server.
     pub(super) is_unsupported: bool,
     /// Whether the server has rejected the login.
     pub(super) is_denied: bool,
@@ -87,7 +87,7 @@ impl From<Answer> for Response {
 }
 
 impl Answer {
-    /// Why it was not acknowledged.
+    /// Returns why the operation was not acknowledged, or `None` if it was.
     pub(super) fn reason(&self) -> Option<&str> {
         match self {
             Self::Done(_) => None,
@@ -105,11 +105,11 @@ pub struct Additions {
     pub highest: u64,
 }
 
-/// One client, as the history knows it.
+/// The recorder's state for one client.
 #[derive(Debug)]
 pub(super) struct Caller {
     name: String,
-    /// `NAMESPACE/NAME` of the pod in which it runs.
+    /// `NAMESPACE/NAME` of the pod in which the client runs.
     pod: String,
     number: u32,
     /// The client's process number in the history. It changes after an unknown outcome, because that operation may never end.
@@ -118,11 +118,11 @@ pub(super) struct Caller {
     /// Whether the client has written since its last read. A slow client must still write between its reads.
     has_written: bool,
     pub(super) has_had_answer: bool,
-    /// Whether its last operation has failed, and not because of a role.
+    /// Whether the client's last operation failed for a reason other than the server's role.
     pub(super) has_failed: bool,
-    /// The keys of a register that it must read before it writes them, because another server may have taken over.
+    /// The register keys that the client must read before writing them, because another server may have taken over.
     unread_keys: BTreeSet<u64>,
-    /// Since when the client has done nothing but fail to read.
+    /// The start of the client's current streak of failed reads.
     blocked_at: Option<Instant>,
 }
 
@@ -131,7 +131,7 @@ impl Caller {
         self.name == APPLICATION
     }
 
-    /// Whether it should read the whole set.
+    /// Whether the client is due to read the whole set.
     pub(super) fn is_read_due(&self) -> bool {
         self.has_written && !self.is_application() && SET_READ_EVERY <= self.read_at.elapsed()
     }
@@ -168,7 +168,7 @@ pub(super) struct Recorder {
     /// When the latest acknowledged write began.
     pub(super) written_ms: Option<u64>,
     pub(super) server: Option<timeline::server::Server>,
-    /// The last reason for which an operation was not acknowledged, by the pod of its client.
+    /// For each pod with clients, the reason for the last unacknowledged operation.
     pub(super) last_errors: BTreeMap<String, String>,
     /// When the application's latest acknowledged write began. The fields above do not include the application.
     pub(super) entered_ms: Option<u64>,
@@ -176,7 +176,7 @@ pub(super) struct Recorder {
     pub(super) refused_ms: Option<u64>,
     /// When each value of a set was chosen.
     chosen_ms: Vec<u64>,
-    /// For each pod, the highest value in its last read of the set, and since when that has been the highest.
+    /// For each pod, the highest value in its last read of the set, and the time at which that value last changed.
     highest: BTreeMap<String, (u64, u64)>,
 }
 
@@ -235,18 +235,18 @@ impl Recorder {
         self.entries.len() / 2
     }
 
-    /// The limit for the number of operations, if it is reached.
+    /// Returns the limit on the number of operations if the load has reached it.
     pub(super) fn reached_limit(&self) -> Option<usize> {
         let limit = if self.model == Model::Append { TRANSACTIONS_MAX } else { OPERATIONS_MAX };
         (self.operations() >= limit).then_some(limit)
     }
 
-    /// Whether there are reads before the final ones.
+    /// Whether clients may still record reads other than the final reads.
     pub(super) fn may_read(&self) -> bool {
         self.model != Model::Set || self.read_values < READ_VALUES_MAX
     }
 
-    /// Each value is written once, so that a read shows which write it has seen.
+    /// Chooses the client's next operation. Each value is written only once, so that a read identifies the write that it saw.
     pub(super) fn choose(&mut self, caller: &mut Caller) -> Request {
         let (function, key) = match self.model {
             Model::Set if caller.is_read_due() && self.may_read() => (Function::Read, Value::Null),
@@ -256,7 +256,7 @@ impl Recorder {
                 let function = *self.chance.pick(&self.functions).expect("invariant: a register has operations");
                 let key = self.chance.between(1..=self.keys.into());
                 let function = match caller.is_write_overdue() {
-                    // The server may come back at this very moment, and a plain write would hide that it has lost the key.
+                    // Prefer compare-and-set: the server may recover right now, and a plain write would hide that it has lost the key.
                     true if self.functions.contains(&Function::Cas) => Function::Cas,
                     false if caller.unread_keys.contains(&key) => Function::Read,
                     _ => function,
@@ -308,14 +308,14 @@ impl Recorder {
         }
     }
 
-    /// If the set in a pod has no value from `since_ms` on: when it last changed.
+    /// Returns when the pod's set last changed, if the set has no value that was written since `since_ms`.
     pub(super) fn behind_since(&self, pod: &str, since_ms: u64) -> Option<u64> {
         let (highest, changed_ms) = *self.highest.get(pod)?;
         let earlier = self.chosen_ms.partition_point(|at_ms| *at_ms < since_ms);
         (highest <= earlier as u64).then_some(changed_ms)
     }
 
-    /// The reads that see all the data.
+    /// Returns read requests that together cover all the data.
     pub(super) fn all_reads(&self, is_final: bool) -> Vec<Request> {
         let read = |key| Request { is_final, ..Request::new(Function::Read, key, Value::Null) };
         match self.model {
@@ -451,7 +451,8 @@ impl Recorder {
         now
     }
 
-    /// Like [`Self::take`], but the history goes on. Its final reads become ordinary ones, and the large reads of a set are dropped.
+    /// Like [`Self::take`], but keeps the history for the next episode. In the kept copy, final reads become ordinary reads, and
+    /// the large reads of a set are dropped.
     pub(super) fn next_episode(
         &mut self,
         pods: BTreeSet<String>,

@@ -12,11 +12,11 @@ use super::recorder::Answer;
 use crate::{now_ms, roles};
 
 const PAUSE: Duration = Duration::from_secs(1);
-/// Further versions are not recorded.
+/// The maximum number of distinct server versions that are recorded.
 const VERSIONS_MAX: usize = 16;
 const VERSION_CHARS_MAX: usize = 200;
 
-/// The answers so far.
+/// The versions and roles that the servers have reported so far.
 #[derive(Debug, Default)]
 pub(super) struct Servers {
     pub(super) versions: BTreeSet<String>,
@@ -42,7 +42,7 @@ pub(super) async fn watch(
         former = primary;
     };
     while goes_on() {
-        // A server that does not answer is no primary for its clients, and their operations record the error.
+        // A server that does not respond counts as not primary. The error is ignored here, because the clients' operations record it.
         let status = if let Answer::Done(status) = adapter.call("status").await.answer { status } else { Value::Null };
         let primary = status["address"].as_str().filter(|_| status["primary"] == true);
         note_primary(primary);

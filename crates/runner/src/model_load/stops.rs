@@ -11,7 +11,7 @@ use crate::containers::Container;
 /// While a pod is stopping, its clients close their connections at this interval.
 const CLOSE_AFTER_MS: u64 = 30_000;
 
-/// The shutdown of each container that has clients, by its ID.
+/// The shutdown state of each container that has clients, by container ID.
 #[derive(Debug, Default)]
 pub(super) struct Stops(BTreeMap<String, Stop>);
 
@@ -22,12 +22,12 @@ struct Stop {
 }
 
 impl Stops {
-    /// How often the clients in a container have been told to close their connections.
+    /// Returns the counter that is incremented whenever the container's clients must close their connections.
     pub(super) fn closings(&mut self, container: &Container) -> Arc<AtomicU64> {
         Arc::clone(&self.0.entry(container.id.clone()).or_default().closings)
     }
 
-    /// Returns whether the clients in the container are told to close their connections now.
+    /// Signals the container's clients to close their connections if that is due. Returns whether it signalled them.
     pub(super) fn look(&mut self, container: &Container, pod: &Member, now_ms: u64) -> anyhow::Result<bool> {
         if pod.grace_ms <= CLOSE_AFTER_MS || !pod.is_deleted && !container.runtime.is_restarting()? {
             return Ok(false);

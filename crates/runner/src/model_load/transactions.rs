@@ -7,14 +7,14 @@ use sim::chance::Chance;
 const STEPS_MAX: u64 = 4;
 /// A key is retired after this many appends.
 const APPENDS_MAX: u32 = 32;
-/// One final read has at most so many keys.
+/// The maximum number of keys in one final read.
 const FINAL_KEYS_MAX: usize = 100;
 
 #[derive(Debug)]
 pub(super) struct Transactions {
     active: Vec<ActiveKey>,
     last_key: u64,
-    /// Values are unique among all keys.
+    /// The last value that was appended. Values are unique across all keys.
     last_value: u64,
 }
 

@@ -8,9 +8,9 @@ use crate::now_ms;
 #[derive(Clone, Debug)]
 pub struct Write {
     pub began_ms: u64,
-    /// `NAMESPACE/NAME` of the pod of its client.
+    /// `NAMESPACE/NAME` of the pod in which the client runs.
     pub pod: String,
-    /// `NAMESPACE/NAME` of the pod that has answered, if the client names it.
+    /// `NAMESPACE/NAME` of the pod that served the write, if the client reports it.
     pub server: Option<String>,
     pub outcome: WriteOutcome,
 }
@@ -19,7 +19,7 @@ pub struct Write {
 pub enum WriteOutcome {
     Pending,
     Acknowledged,
-    /// The response names a role, or a compare-and-set or a transaction has failed. A healthy server does that, too.
+    /// A rejection that a healthy server can also give: because of its role, or a failed compare-and-set or transaction.
     Refused,
     Troubled,
 }
