@@ -30,11 +30,11 @@ pub(crate) enum Outcome {
     Ok,
     Failed,
     Unknown,
-    /// It was acknowledged, and the verdict names it: a lost write, or an operation that no order explains.
+    /// The operation was acknowledged, but the verdict reports it as a lost write, or as an operation that no order explains.
     Wrong,
 }
 
-/// The operations of all clients, in the order of their start times.
+/// Returns the operations of all clients, in the order of their start times.
 pub(crate) fn collect(timeline: &Timeline, findings: &[Finding]) -> Vec<Change> {
     let facts = &timeline.facts;
     let change = |change: &facts::Change| Change {

@@ -11,7 +11,7 @@ use timeline::{Key, ObjectKind, Timeline};
 
 use super::secrets::{Secrets, hide_passwords};
 
-/// Every pod mounts it, and it has only the certificate of the cluster.
+/// The ConfigMap that every pod mounts. It contains only the cluster's CA certificate.
 const AUTHORITY: &str = "kube-root-ca.crt";
 
 #[derive(Clone, Copy, Debug, Default, Args)]
@@ -29,8 +29,7 @@ pub struct ConfigMap {
     pub files: BTreeMap<String, String>,
 }
 
-/// The ConfigMaps that pods mount, as they were at the end. `secrets` are hidden, and so are the values of settings such as
-/// `requirepass`.
+/// Returns the final state of the ConfigMaps that pods mount. Redacts `secrets`, and the values of settings such as `requirepass`.
 pub fn mounted(timeline: &Timeline, secrets: &Secrets) -> Vec<ConfigMap> {
     let mut maps = BTreeMap::new();
     for objects in [timeline.first_objects(), timeline.last_objects()] {

@@ -6,7 +6,7 @@ use consistency::CycleStep;
 use super::html::escape;
 use super::proof::period;
 
-/// The common part of the HTML IDs of a transaction's box and of its mark. Load names need no escaping.
+/// Returns the common part of the HTML IDs of a transaction's box and of its mark. Load names need no escaping.
 pub(crate) fn id(load: &str, step: &CycleStep) -> String {
     format!("{load}-{}", step.line)
 }

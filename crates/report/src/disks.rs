@@ -1,4 +1,4 @@
-//! The data that volumes of the class `fuse` have lost, and their last operations before that.
+//! Describes the data that volumes of the storage class `fuse` lost, and their last operations before the loss.
 
 use disk_model::{Loss, LostFile, Operation};
 use faults::{DiskEffect, DiskEvent};

@@ -46,7 +46,7 @@ pub(crate) fn collect(timeline: &Timeline, secrets: &Secrets) -> Vec<Ending> {
     timeline.facts.processes.iter().filter_map(ending).collect()
 }
 
-/// The exit of a process as its node has reported it.
+/// Returns the exit of a process as its node has reported it.
 fn describe_exit(end: &ProcessEnd, with_pod_message: bool) -> Option<String> {
     let mut text = format!("exit code {}", end.exit_code?);
     if end.killer == Some(Killer::Memory) {

@@ -6,17 +6,17 @@ use consistency::{Function, Kind};
 use timeline::facts::Facts;
 use timeline::spans::Span;
 
-/// A shorter period may be a conflict of transactions, or one broken connection.
+/// The shortest period of errors to report. A shorter one may be just a transaction conflict or one broken connection.
 const PERIOD_MS_MIN: u64 = 1_000;
 
-/// The periods in which operations failed, each with its pod as `NAMESPACE/NAME`. Reads and writes are counted apart, since
+/// Returns the periods in which operations failed, each with its pod as `NAMESPACE/NAME`. Reads and writes are counted apart, since
 /// either may fail alone.
 pub(crate) fn periods(facts: &Facts) -> Vec<(&str, Span)> {
     let mut periods = Vec::new();
     for history in &facts.histories {
         let mut began_ms = BTreeMap::new();
         let mut open = BTreeMap::<(&str, bool), Span>::new();
-        // A healthy server fails a compare-and-set, too.
+        // Skip compare-and-set operations, because they can fail on a healthy server, too.
         for entry in history.entries.iter().filter(|entry| entry.function != Function::Cas) {
             let at_ms = history.time_ms(entry);
             let Some(pod) = history.pod_of(entry) else { continue };

@@ -18,7 +18,7 @@ pub(crate) struct FaultEffect {
     pub(crate) since_ms: i64,
     pub(crate) until_ms: i64,
     pub(crate) pods: Vec<String>,
-    /// By the name of the load.
+    /// The counts of acknowledged operations, keyed by load name.
     pub(crate) acknowledged: BTreeMap<String, Acknowledged>,
 }
 

@@ -13,7 +13,7 @@ use verdict::evaluation::Finding;
 use super::faults::{Acknowledged, Counts, FaultEffect};
 use super::{Outcome, cycle, others, proof, requests, time_line};
 
-/// A table, a list or a group of lanes shows at most so many rows; `result.json` has all.
+/// The maximum number of rows in a table, a list or a group of lanes. `result.json` contains all rows.
 const ROWS_MAX: usize = 300;
 /// A page shows at most this many comparisons with other schedulers.
 const COMPARISONS_MAX: usize = 6;
@@ -27,7 +27,7 @@ const ABOUT_HOLDS: &str = " When a node is unreachable, nobody knows whether its
     count as alive until the node is back or has restarted, or somebody declares the pod or the node dead. Kubernetes likewise replaces no \
     pod of a StatefulSet then, but has no condition <code>Held</code>.";
 
-/// Explains the words that the time line has.
+/// Returns a glossary of the terms that appear in the timeline.
 fn glossary(outcome: &Outcome) -> String {
     let parts = [
         (ABOUT_PODS, true),
@@ -47,7 +47,7 @@ pub(crate) fn time(at_ms: i64) -> String {
     moment(at_ms as f64 / 1_000.0, 1)
 }
 
-/// `+2.5s`, or `2.5s before the start`.
+/// Formats a time as `+2.5s` or `2.5s before the start`.
 pub(crate) fn moment(seconds: f64, decimals: usize) -> String {
     if seconds < 0.0 {
         format!("{:.decimals$}s {}", -seconds, consistency::BEFORE_START)
@@ -73,7 +73,7 @@ fn prose(mut text: &str) -> String {
     html + &escape(text)
 }
 
-/// The first rows, and a note if there are more.
+/// Returns the first `ROWS_MAX` rows, and a note if any were omitted.
 pub(crate) fn limited(rows: impl IntoIterator<Item = String>) -> (String, String) {
     let mut rows = rows.into_iter();
     let shown = rows.by_ref().take(ROWS_MAX).collect();
@@ -86,7 +86,7 @@ pub(crate) fn limited(rows: impl IntoIterator<Item = String>) -> (String, String
     )
 }
 
-/// A table whose cells are HTML. On a narrow screen, each cell is labelled with its column.
+/// Returns a table whose cells are HTML. On a narrow screen, each cell is labelled with its column.
 pub fn table(columns: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     let row = |cells: Vec<String>| {
         format!(
@@ -107,13 +107,13 @@ pub fn table(columns: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> S
     }
 }
 
-/// A section for each title and content, except for the empty ones.
+/// Renders one section for each pair of title and content, skipping empty content.
 pub fn sections(all: impl IntoIterator<Item = (&'static str, String)>) -> String {
     let all = all.into_iter().filter(|(_, content)| !content.is_empty());
     all.map(|(title, content)| format!("<section><h2>{title}</h2>\n{content}</section>\n")).collect()
 }
 
-/// The section about Holdfast itself. It is collapsed unless the run was about Holdfast.
+/// Returns the section about Holdfast itself. It is collapsed unless the run was about Holdfast.
 fn own_side(outcome: &Outcome) -> String {
     let own = sections([("Holds", holds(outcome)), ("Comparison with other schedulers", comparisons(outcome))]);
     if outcome.is_about_holdfast {
@@ -157,7 +157,7 @@ pub fn page(outcome: &Outcome) -> String {
     document(&origin, &outcome.title, &body)
 }
 
-/// A whole page. Only `body` is HTML.
+/// Renders a complete page. `body` is inserted as HTML; the other arguments are escaped.
 pub fn document(origin: &str, title: &str, body: &str) -> String {
     let [origin, title] = [origin, title].map(escape);
     let style = include_str!("style.css");
@@ -169,7 +169,7 @@ pub fn document(origin: &str, title: &str, body: &str) -> String {
     )
 }
 
-/// The main section: the finding, the other unmet expectations, and the verdict on each history.
+/// Returns the main section: the finding, the other unmet expectations, and the verdict on each history.
 fn verdict(outcome: &Outcome) -> String {
     let class = match outcome.judgement.conclusion() {
         Conclusion::Passed => "good",
@@ -198,7 +198,7 @@ fn findings(outcome: &Outcome, is_shown: impl Fn(&Finding) -> bool) -> String {
     if all.is_empty() {
         return String::new();
     }
-    // The steady state is the least interesting part, unless it was missed.
+    // List unmet expectations first. Within each group, the steady state comes last, because it is the least interesting.
     all.sort_by_key(|one| (one.is_met, one.place.starts_with("steady")));
     let (items, more) = limited(all.into_iter().map(|one| {
         let class = match (one.is_met, one.is_undecided) {
@@ -218,7 +218,7 @@ fn findings(outcome: &Outcome, is_shown: impl Fn(&Finding) -> bool) -> String {
             Some(judged) if outcome.judgement.headline.ends_with(&one.sentence) && !judged.verdict.evidence.is_empty() => {
                 format!("Expected: {}", prose(&one.text))
             }
-            // The verdict on a history quotes the values of a program, which must stay exact.
+            // A consistency verdict quotes database values, which must appear verbatim, so backticks are not treated as markup.
             Some(_) => escape(&one.sentence),
             None if outcome.judgement.headline.ends_with(&one.sentence) && !one.place.is_empty() => {
                 format!("Expected: {} ({})", prose(&one.text), escape(&one.place))

@@ -20,7 +20,7 @@ pub struct Suite {
 }
 
 impl Suite {
-    /// A suite of these cases. One that was not tried is left out, because CI services show a skipped case as a success.
+    /// Builds a suite from `cases`. Cases that never ran are omitted, because CI services show a skipped case as a success.
     pub fn new(name: &str, seconds: f64, cases: &Cases) -> Self {
         let conclusion = cases.conclusion();
         Self {
@@ -32,8 +32,8 @@ impl Suite {
         }
     }
 
-    /// The suite of a search. Its first case says whether the search has ended with a result, and gets the time spent outside of
-    /// runs.
+    /// Builds the suite for a search. An extra first case reports whether the search reached a result. Its duration is the time
+    /// spent outside of runs.
     pub fn from_search(name: &str, seconds: f64, cases: &Cases, progress: &str) -> Self {
         let mut suite = Self::new(name, seconds, cases);
         let rest = Duration::from_secs_f64(seconds).saturating_sub(cases.iter().map(|case| case.took).sum());
@@ -41,7 +41,7 @@ impl Suite {
         suite
     }
 
-    /// The suite of one run, which is kept in `dir`.
+    /// Returns the suite of one run, which is kept in `dir`.
     pub fn from_run(outcome: &Outcome, dir: Option<&Path>) -> Self {
         let name = dir.and_then(Path::file_name).map_or(outcome.name.as_str().into(), |name| name.to_string_lossy());
         Self::new(&name, outcome.until_ms as f64 / 1_000.0, &Cases::from_parts(&outcome.judgement))
@@ -49,12 +49,12 @@ impl Suite {
             .with_properties(dir.map(|dir| ("report", dir.join(PAGE_FILE).display().to_string())))
     }
 
-    /// The suite of a scenario that was refused.
+    /// Returns the suite of a scenario that was refused.
     pub fn not_started(name: &str, error: &CliError) -> Self {
         Self::new(name, 0.0, &Cases::from_refusal(error))
     }
 
-    /// The suite of a scenario whose files are invalid. It omits the error, which may quote Secrets that are not known yet.
+    /// Builds the suite for a scenario with invalid files. Omits the error, which may quote Secret values not yet registered for redaction.
     pub fn unreadable(name: &str) -> Self {
         let text = "the scenario or one of its manifests cannot be read; standard error has the place and the reason";
         Self::not_started(name, &CliError::refused(text))
@@ -74,7 +74,7 @@ impl Suite {
         self.conclusion == Conclusion::Passed
     }
 
-    /// The XML element that marks the result of a case. A search passes although a few of its runs are undecided.
+    /// Returns the name of the XML element for a case's result. If a search passed, its undecided runs are marked as skipped.
     fn element(&self, case: &Case) -> &'static str {
         match case.status() {
             Status::PASSED | Status::Accepted => "system-out",
@@ -130,7 +130,7 @@ impl Names {
     }
 }
 
-/// Writes the file of `--junit`, if there is one.
+/// Writes the suites to the `--junit` path, if one was given.
 pub fn write(path: Option<&Path>, suites: &[Suite]) -> Result<(), CliError> {
     path.map_or(Ok(()), |path| output::write(path, Document::Junit(suites)))
 }
@@ -156,7 +156,7 @@ pub(crate) fn to_xml(suites: &[Suite], change: &dyn Fn(&str) -> String) -> Strin
     format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {counts}>\n{suites}</testsuites>\n")
 }
 
-/// XML has no way to write most control characters, and reads a plain line end or tab in an attribute as a space.
+/// Escapes text for XML. Most control characters are illegal in XML, and a raw newline or tab in an attribute would be read as a space.
 fn escape(text: &str) -> String {
     let is_forbidden = |one: char| (one.is_control() && !"\n\t".contains(one)) || "\u{fffe}\u{ffff}".contains(one);
     super::html::escape(&text.replace(is_forbidden, "\u{fffd}")).replace('\n', "&#10;").replace('\t', "&#9;")

@@ -50,14 +50,14 @@ pub(crate) enum Kind {
     Picked,
     Holder,
     Status,
-    // The writes of an account, which take no time.
+    // The remaining kinds are writes by a service account, which have no duration.
     Create,
     Change,
     Delete,
     ForceDelete,
 }
 
-/// The lanes of a run. A bar that began before `first_ms` is cut off there.
+/// Returns the lanes of a run. A bar that began before `first_ms` is cut off there.
 pub(crate) fn collect(timeline: &Timeline, narrative: &Narrative, activity: &Activity, first_ms: i64) -> Vec<Lane> {
     let (facts, end_ms) = (&timeline.facts, timeline.facts.ended_ms);
     let bar = |kind, text: String, span: Span| Bar {
@@ -123,8 +123,8 @@ pub(crate) fn collect(timeline: &Timeline, narrative: &Narrative, activity: &Act
     lanes
 }
 
-/// When a role ended. Pods are polled only every few seconds, so the role lasts until the next event after its last answer: a
-/// pause, an exit, or the end of the polling.
+/// Returns when a pod lost its role. Pods are polled only every few seconds, so the role is extended from the pod's last
+/// response to the next event: a pause, an exit, or the end of polling.
 fn end_of_role(role: &Role, facts: &Facts) -> u64 {
     let soon = role.until_ms..role.until_ms + ROLE_SEEN_WITHIN_MS;
     let is_of_pod = |process: &&Process| short(&process.pod) == role.short_pod() && process.since_ms <= role.until_ms;
@@ -136,7 +136,7 @@ fn end_of_role(role: &Role, facts: &Facts) -> u64 {
     if was_last_asked || soon.contains(&stop_ms) { stop_ms } else { role.until_ms }
 }
 
-/// Each bar with its group and the name of its lane.
+/// Returns the bars for operator activity, each as (group, lane name, bar).
 fn bars_of_operators(
     activity: &Activity,
     first_ms: i64,
@@ -167,7 +167,7 @@ fn bars_of_operators(
     bars
 }
 
-/// Each bar with its pod and the name of its lane. The lanes of one pod stand together.
+/// Returns the bars for pods, each as (pod, lane name, bar). The lanes of one pod are adjacent.
 fn bars_of_pods(
     timeline: &Timeline,
     narrative: &Narrative,
@@ -211,7 +211,7 @@ fn bars_of_pods(
     pods
 }
 
-/// The life of a process, divided by the pauses of its pod.
+/// Splits the lifetime of a process into phases at the pauses of its pod.
 fn process_phases(process: &Process, facts: &Facts) -> Vec<(Kind, &'static str, Span)> {
     let mut rest = process.since_ms..process.until_ms.unwrap_or(facts.ended_ms);
     let mut phases = Vec::new();

@@ -60,25 +60,25 @@ pub struct Out {
 #[serde(rename_all = "camelCase")]
 pub struct Outcome {
     name: String,
-    /// The program, its result and the faults, in a few words; or else the name.
+    /// A short summary of the program, its result and the faults. Falls back to the scenario's name.
     pub title: String,
     about: String,
     verdict: &'static str,
     #[serde(flatten)]
     pub judgement: Judgement,
     measures: Option<Measures>,
-    /// Whether the report is a row of a table, whose page is in the parent directory.
+    /// Whether the report is one row of a summary table. The table's page is in the parent directory.
     #[serde(skip)]
     pub is_row: bool,
-    /// How many notes are about the run. The others are about the images, which are the same in all runs of a cluster.
+    /// The number of leading notes that are about this run. The remaining notes are about images, and are the same for all runs of a cluster.
     #[serde(skip)]
     run_note_count: usize,
-    /// Whether the run has judged neither a program nor an operator, or Holdfast has broken a promise.
+    /// Whether the report focuses on Holdfast itself: the run tested no program or operator, or Holdfast violated one of its guarantees.
     #[serde(skip)]
     is_about_holdfast: bool,
-    /// The time of day at which the first step was due, which the logs of containers have. `None` in the simulator.
+    /// The wall-clock time at which the first step was due, for comparison with container logs. `None` in the simulator.
     began_at: Option<String>,
-    /// The time that the report covers.
+    /// The start of the period that the report covers.
     since_ms: i64,
     until_ms: i64,
     story: Vec<story::Line>,
@@ -135,7 +135,7 @@ struct Step {
     resolved: Vec<String>,
     error: Option<String>,
     output: String,
-    /// Whether the command line is that of another program.
+    /// Whether the step runs an external tool rather than `holdfast`.
     #[serde(skip)]
     is_tool: bool,
 }
@@ -151,24 +151,24 @@ struct Hold {
     exit: Option<String>,
 }
 
-/// A time in milliseconds since the first step was due.
+/// Converts `at_ms` to milliseconds since the first step was due.
 fn relative(timeline: &Timeline, at_ms: u64) -> i64 {
     at_ms.wrapping_sub(timeline.facts.began_ms).cast_signed()
 }
 
 impl Outcome {
-    /// The outcome of a run. `cluster` is the flag that selects its cluster, or empty.
+    /// Returns the outcome of a run. `cluster` is the flag that selects its cluster, or empty.
     pub fn new(timeline: &Timeline, scenario: &Scenario, checked: &Checked, cluster: &str) -> Self {
         Self::hiding(RunSecrets::gather(timeline, scenario, &[]), timeline, scenario, checked, cluster)
     }
 
-    /// The outcome of a kept run.
+    /// Builds the outcome of a saved run.
     pub fn from_kept(timeline: &Timeline) -> Result<Self, CliError> {
         let (scenario, checked) = check_run(timeline)?;
         Ok(Self::new(timeline, &scenario, &checked, ""))
     }
 
-    /// The outcome of a run, in which the given values are hidden.
+    /// Builds the outcome of a run, redacting the secrets in `values`.
     pub fn hiding(
         values: RunSecrets,
         timeline: &Timeline,
@@ -250,17 +250,17 @@ impl Outcome {
         self
     }
 
-    /// The notes, without those about the images.
+    /// Returns the notes, without those about the images.
     pub fn notes_of_run(&self) -> &[String] {
         &self.judgement.notes[..self.run_note_count]
     }
 
-    /// The output of the last step if that has failed, without the values of Secrets.
+    /// Returns the last step's output with Secret values redacted, or an empty string if that step did not fail.
     pub fn output_of_failed_step(&self) -> &str {
         self.steps.last().filter(|step| step.error.is_some()).map_or("", |step| &step.output)
     }
 
-    /// The last line that each failed step has printed, without the values of Secrets.
+    /// Returns the last line that each failed step has printed, without the values of Secrets.
     pub fn last_lines_of_failed_steps(&self) -> impl Iterator<Item = &str> {
         self.steps.iter().filter(|step| step.error.is_some()).filter_map(|step| step.output.trim_end().lines().last())
     }
@@ -290,7 +290,7 @@ impl Outcome {
         judgement.notes.iter().for_each(|note| print::note(format!("note: {note}")));
     }
 
-    /// The requests and the log of an operator around its faults.
+    /// Returns the requests and the log of an operator around its faults.
     pub fn lines_around_faults(&self) -> Vec<String> {
         self.around_faults.iter().flat_map(requests::Around::to_lines).collect()
     }

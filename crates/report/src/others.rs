@@ -14,7 +14,7 @@ const BUILT_IN: [&str; 3] = [
     include_str!("../../../cluster-config/policies/nomad.yaml"),
     include_str!("../../../cluster-config/policies/swarm.yaml"),
 ];
-/// A file with more rules is refused.
+/// The maximum number of rules in a file.
 const RULES_MAX: usize = 100;
 pub const COLUMNS: [&str; 5] = ["Rule", "Replaces after", "Second copy", "Two at once", "Away"];
 
@@ -101,7 +101,7 @@ impl Rule {
 }
 
 impl Decision {
-    /// The cells for [`COLUMNS`].
+    /// Returns the cells for [`COLUMNS`].
     pub fn cells(&self) -> Vec<String> {
         let about = if self.source.is_some() { "about " } else { "" };
         let never = if self.source.is_some() { "never" } else { "a restart, removal or force-delete" };
@@ -132,7 +132,7 @@ impl Comparison {
     }
 }
 
-/// One comparison for each pod that ran on a node when that fell silent.
+/// Returns one comparison for each pod that was running on a node when the node went silent.
 pub fn compare(timeline: &Timeline, rules: &[Rule]) -> Vec<Comparison> {
     let copies = timeline.facts.copies();
     let comparison = |silence: &Silence, first: &Copy| {

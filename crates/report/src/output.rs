@@ -18,7 +18,7 @@ use timeline::SecretValue;
 use super::junit::{self, Suite};
 use super::secrets::{RunSecrets, Secrets, markup};
 
-/// The limit for all remembered values. Beyond it, the longest are forgotten first, so that passwords are kept.
+/// The maximum total size of the remembered secrets. Above it, the longest values are evicted first, so that passwords are kept.
 const KNOWN_BYTES_MAX: usize = 32 << 20;
 
 static KNOWN: Mutex<Known> = Mutex::new(Known { values: BTreeSet::new(), secrets: None });
@@ -30,7 +30,7 @@ struct Known {
     secrets: Option<Arc<Secrets>>,
 }
 
-/// The content of a file, with its format. Secrets are hidden only in its texts, so that its syntax stays valid.
+/// The content of a file, tagged with its format. Redaction touches only the text content, so the syntax stays valid.
 #[derive(Clone, Copy, Debug)]
 pub enum Document<'a> {
     Text(&'a str),
@@ -41,11 +41,11 @@ pub enum Document<'a> {
 }
 
 impl Document<'_> {
-    /// The content after `change` was applied to each of its texts.
+    /// Renders the document, applying `change` to each piece of text content.
     pub fn render(self, change: &dyn Fn(&str) -> String) -> String {
         match self {
             Self::Text(text) => change(text),
-            // Hide the secrets first: with a comment inserted, a secret would not be found.
+            // Redact first: `without_mentions` may insert an HTML comment into a secret, which would then no longer match.
             Self::Markdown(text) => without_mentions(&change(text)),
             Self::Html(page) => markup::change_html(page, change),
             Self::Json(json) => markup::change_json(json, change),
@@ -54,7 +54,8 @@ impl Document<'_> {
     }
 }
 
-/// Puts an empty comment into each `@name` and `#12`. GitHub looks for these in the rendered text, so a backslash does not help.
+/// Inserts an empty HTML comment into each `@name` and `#12`, so that GitHub does not link them. A backslash would not work,
+/// because GitHub scans the rendered text.
 fn without_mentions(markdown: &str) -> String {
     let mut parts = markdown.split_inclusive(['@', '#']);
     let mut text = parts.next().unwrap_or_default().to_owned();
@@ -94,7 +95,7 @@ pub fn learn(values: impl IntoIterator<Item = SecretValue>) {
     known().add(values);
 }
 
-/// Hides the secrets of a run in all further output. A name that the run shows openly is no longer hidden.
+/// Redacts a run's secrets from all later output. Stops redacting names that also appear in the run outside of Secrets.
 pub fn learn_run(secrets: &RunSecrets) {
     for SecretValue { key, bytes, .. } in secrets.readable.iter().cloned() {
         let mut known = known();
@@ -126,8 +127,8 @@ pub fn print(document: Document<'_>) {
     print::unfiltered_data(document.render(&hide).as_bytes());
 }
 
-/// Writes an archive with all files below the directory `top`. It hides nothing: the scenario must still run, so the caller
-/// replaces the secrets.
+/// Writes an archive that contains `files` under the directory `top`. Nothing is redacted, because the scenario must still run.
+/// The caller must replace the secrets.
 pub fn write_archive(path: &Path, top: &str, files: &[(String, String)]) -> io::Result<()> {
     let mut archive = tar::Builder::new(GzEncoder::new(File::create(path)?, Compression::default()));
     for (name, text) in files {
@@ -180,7 +181,7 @@ mod tests {
         assert_eq!(known.values, [("password".into(), "sesame".into())].into());
     }
 
-    /// The source files that may write files directly. No user is told to publish their output.
+    /// The source files that may write files without redaction. Users are never asked to publish those files.
     const PRIVATE_WRITERS: [&str; 10] = [
         // The files of tests.
         "lab/src/golden.rs",

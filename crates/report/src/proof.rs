@@ -18,7 +18,7 @@ pub(crate) fn draw(proof: &[ProofStep]) -> String {
     let mut moments: Vec<i64> = proof.iter().flat_map(|step| [Some(step.began_ns), step.ended_ns]).flatten().collect();
     moments.sort_unstable();
     moments.dedup();
-    // An operation gets more room than the pause after it.
+    // An interval in which an operation is running is drawn wider than an idle interval.
     let is_busy =
         |at_ns: &i64| proof.iter().any(|step| step.began_ns <= *at_ns && step.ended_ns.is_none_or(|end| *at_ns < end));
     let room = |at_ns: &i64| if is_busy(at_ns) { 6.0 } else { 1.0 };

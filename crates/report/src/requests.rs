@@ -1,4 +1,4 @@
-//! The requests and the log of an account around each of its faults.
+//! Collects a service account's API requests and log lines around each fault injected into that account.
 
 use std::collections::BTreeSet;
 
@@ -25,14 +25,14 @@ pub(crate) struct Around {
     pub(crate) fault: String,
     pub(crate) explanation: &'static str,
     pub(crate) requests: Vec<Line>,
-    /// The last requests of the run, unless `requests` already has them.
+    /// The last requests of the run, unless `requests` already includes them.
     pub(crate) last_requests: Vec<Line>,
-    /// Each line begins with its time.
+    /// The log lines, each prefixed with its time.
     pub(crate) log: Vec<String>,
 }
 
 impl Around {
-    /// The form for a terminal.
+    /// Formats the requests and the log as lines for a terminal.
     pub(crate) fn to_lines(&self) -> Vec<String> {
         let text = |line: &Line| {
             let code = line.code.map(|code| code.to_string()).unwrap_or_default();
@@ -64,7 +64,7 @@ pub(crate) struct Line {
     pub(crate) is_hit: bool,
 }
 
-/// What a fault does, and when that happens on Kubernetes, for readers who do not know Holdfast.
+/// Returns what a fault does, and when that happens on Kubernetes, for readers who do not know Holdfast.
 const fn explanation(fault: &AccountFault) -> &'static str {
     match fault {
         AccountFault::Crash { .. } => {
@@ -135,8 +135,8 @@ pub(crate) fn collect(timeline: &Timeline, secrets: &Secrets) -> Vec<Around> {
     timeline.facts.faults.iter().filter_map(around).take(FAULTS_MAX).collect()
 }
 
-/// The first requests, without repetitions that changed nothing. Half of the room is kept for changes, because an operator that
-/// starts reads much before it writes.
+/// Returns the first `count` requests, skipping repeats that changed nothing. Half of the slots are reserved for changes,
+/// because an operator makes many reads at startup before its first write.
 fn most_telling<'a>(requests: impl Iterator<Item = &'a ApiRequest>, count: usize) -> Vec<&'a ApiRequest> {
     let mut others = BTreeSet::new();
     let mut hits = BTreeSet::new();

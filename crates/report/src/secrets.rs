@@ -25,7 +25,7 @@ pub use self::values::{
     values_in_objects,
 };
 
-/// The values to hide: the secrets of a run, and the values of its ConfigMaps unless they are among the readable ones.
+/// Returns the values to redact: the run's secrets, and its ConfigMap values except those in `secrets.readable`.
 pub(crate) fn with_config_values(secrets: &RunSecrets, config_values: &[Vec<u8>]) -> Secrets {
     let hidden = || secrets.hidden.iter().map(|value| &value.bytes);
     let readable = secrets.readable.iter().map(|value| value.bytes.clone());
@@ -55,14 +55,14 @@ pub(crate) fn hide_in(secrets: &Secrets, mut finding: Finding) -> Finding {
             .chain(cycle)
     });
     for text in of_history.chain([&mut finding.seen, &mut finding.sentence]).chain(&mut finding.undecided_reason) {
-        // In the verdict on a history, only quoted text comes from a program.
+        // In a consistency verdict, only quoted text comes from the database, so redact from the first quote on.
         let start = if is_of_history { text.find('"').unwrap_or(text.len()) } else { 0 };
         text.replace_range(start.., &secrets.hide(&text[start..]));
     }
     finding
 }
 
-/// The command line of a step.
+/// Returns a step's command line with secrets redacted.
 pub(crate) fn command_line(secrets: &Secrets, step: &Step) -> String {
     let word = |(index, word): (usize, &String)| match assigned(step, index) {
         Some((before, value)) if !secrets.readable.contains(value.as_bytes()) => format!("{before}{HIDDEN}"),

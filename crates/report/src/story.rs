@@ -14,7 +14,7 @@ use super::{Step, relative};
 
 /// A pod gets a sentence only if it is unready for this long, because each pod is briefly unready when it starts.
 const NOT_READY_MS_MIN: u64 = 1_000;
-/// Roles are polled at intervals. A role that is seen within this time of the start or the end of a run has not moved.
+/// Roles are polled, so a role seen within this time of the run's start or end is assumed to have been held at that start or end.
 const ROLE_SEEN_WITHIN_MS: u64 = 5_000;
 
 #[derive(Debug, Serialize)]
@@ -25,10 +25,10 @@ pub(crate) struct Line {
     /// Whether the text is the command line of a step.
     pub(crate) is_step: bool,
     pub(crate) is_alarming: bool,
-    /// Whether that command line is one of another program.
+    /// Whether the step runs an external tool rather than `holdfast`.
     #[serde(skip)]
     pub(crate) is_tool: bool,
-    /// Whether it is about the servers of Holdfast alone.
+    /// Whether the line is only about Holdfast's own servers.
     #[serde(skip)]
     pub(crate) is_of_servers: bool,
 }
@@ -68,7 +68,7 @@ pub(crate) fn tell(
     lines
 }
 
-/// The sentences about the first and the last operation that a verdict names.
+/// Returns the sentences about the first and the last operation that a verdict names.
 fn of_wrong(changes: &[Change]) -> Vec<Line> {
     let line = |change: &Change, which: &str| {
         let what = if change.is_read { "wrong read returns" } else { "lost or wrong write is acknowledged" };
@@ -82,7 +82,7 @@ fn of_wrong(changes: &[Change]) -> Vec<Line> {
     }
 }
 
-/// The sentences about picked pods whose role has moved.
+/// Returns the sentences about picked pods whose role has moved.
 fn of_roles(timeline: &Timeline) -> Vec<Line> {
     let facts = &timeline.facts;
     let mut lines = Vec::new();
@@ -100,7 +100,7 @@ fn of_roles(timeline: &Timeline) -> Vec<Line> {
     lines
 }
 
-/// The sentences about faults, nodes and pods.
+/// Returns the sentences about faults, nodes and pods.
 fn of_facts(timeline: &Timeline, narrative: &Narrative) -> Vec<Line> {
     let mut lines = Vec::new();
     let mut say = |at_ms, text: String, is_alarming| {

@@ -11,10 +11,10 @@ use timeline::{ObjectKind, Snapshot, StoredKind, Timeline};
 
 use super::secrets::{HIDDEN, Secrets};
 
-/// A report shows at most this many manifests. The next constant limits their length.
+/// The maximum number of manifests in a report. `MANIFEST_BYTES_MAX` limits their length.
 const MANIFESTS_MAX: usize = 200;
 const MANIFEST_BYTES_MAX: usize = 64 << 10;
-/// The endings of scripts. Other files that a container's command names are settings, which may have passwords.
+/// The file extensions of scripts. Any other file in a container's command is treated as configuration, which may contain passwords.
 const SCRIPTS: [&str; 6] = [".py", ".sh", ".js", ".rb", ".pl", ".lua"];
 const WORKLOADS: [ObjectKind; 3] = [ObjectKind::StatefulSet, ObjectKind::Deployment, ObjectKind::DaemonSet];
 
@@ -43,13 +43,13 @@ pub(crate) struct Load {
 pub(crate) struct Pick {
     pub(crate) name: String,
     pub(crate) value: String,
-    /// The selector and the test command of a pod's pick, as a phrase.
+    /// A description of the pod pick's selector and test command.
     pub(crate) about: String,
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(crate) struct Container {
-    /// The workload of its pod, or that pod.
+    /// The workload that owns the container's pod, or else the pod itself.
     pub(crate) owner: String,
     pub(crate) name: String,
     pub(crate) image: String,
@@ -63,13 +63,13 @@ pub(crate) struct Container {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Manifest {
     pub(crate) object: String,
-    /// Whether the scenario has it in `apply`. Otherwise it is shown as the cluster had it at the first step.
+    /// Whether the manifest comes from the scenario's `apply`. If not, it shows the object's state in the cluster at the first step.
     pub(crate) is_applied: bool,
     pub(crate) yaml: String,
 }
 
-/// What a run has tested. `secrets` has only the values of Secrets, because those of ConfigMaps are often ordinary words of a
-/// manifest.
+/// Describes what a run tested. `secrets` contains only Secret values, because ConfigMap values are often ordinary words that
+/// also occur in manifests.
 pub(crate) fn collect(timeline: &Timeline, scenario: &Scenario, secrets: &Secrets) -> Subject {
     let load = |load: &scenario::Load| {
         let mut commands: Vec<_> = load.commands().into_iter().map(|(field, line)| (field.to_owned(), line)).collect();
@@ -102,7 +102,7 @@ pub(crate) fn collect(timeline: &Timeline, scenario: &Scenario, secrets: &Secret
     }
 }
 
-/// The files of applied ConfigMaps that command lines name.
+/// Returns the files in applied ConfigMaps that `lines` refer to by path.
 fn named_files<'a>(lines: impl Iterator<Item = &'a String>, manifests: &[Value]) -> BTreeMap<String, String> {
     let words: Vec<&str> = lines.flat_map(|line| line.split_whitespace()).collect();
     let maps = manifests.iter().filter(|manifest| manifest["kind"] == "ConfigMap");
@@ -131,7 +131,7 @@ fn containers(timeline: &Timeline, secrets: &Secrets) -> Vec<Container> {
     all.into_iter().map(|one| Container { command: secrets.hide(&one.command), ..one }).collect()
 }
 
-/// The manifests of `apply`, followed by the workloads and custom objects that Helm or an operator has created.
+/// Returns the manifests of `apply`, followed by the workloads and custom objects that Helm or an operator has created.
 fn manifests(applied: &[Value], first: &Snapshot, secrets: &Secrets) -> Vec<Manifest> {
     let name = |object: &Value| {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -156,7 +156,7 @@ fn manifests(applied: &[Value], first: &Snapshot, secrets: &Secrets) -> Vec<Mani
     applied.iter().map(|object| (object.clone(), true)).chain(others).take(MANIFESTS_MAX).map(manifest).collect()
 }
 
-/// An object without the fields that servers write, and without the values of a Secret or a ConfigMap.
+/// Returns an object without the fields that servers write, and without the values of a Secret or a ConfigMap.
 fn for_readers(mut object: Value) -> Value {
     if object["kind"] == "Secret" || object["kind"] == "ConfigMap" {
         for field in ["data", "stringData", "binaryData"] {

@@ -14,14 +14,14 @@ use super::{Outcome, Step, cycle};
 const COLUMNS: f64 = 1_000.0;
 /// At most this many faults get a background band. The others have only their lanes.
 const BANDS_MAX: usize = 50;
-/// The width of a step's mark without its digits, in percent of a lane on a phone. The next constant is the width of a digit.
+/// The width of a step's mark without its digits, in percent of a lane's width on a phone. Each digit adds `DIGIT_PERCENT`.
 const MARK_PERCENT: f64 = 4.0;
 const DIGIT_PERCENT: f64 = 3.0;
-/// A lane shows at most so many bars.
+/// The maximum number of bars in a lane.
 const BARS_MAX: usize = 2_000;
-/// How many characters a wide page shows from the start and from the end of a long word in a lane's name.
+/// The number of leading and trailing characters that a wide page shows of a long word in a lane's name.
 const WORD_ENDS: [usize; 2] = [10, 14];
-/// Each outcome of an operation with whether it is a read, its CSS class and its label, in drawing order.
+/// The outcomes of operations in drawing order, each as (outcome, is a read, CSS class, label).
 const OUTCOMES: [(changes::Outcome, bool, &str, &str); 8] = [
     (changes::Outcome::Wrong, false, "wrong", "write that is lost or wrong"),
     (changes::Outcome::Wrong, true, "wrong read", "read that is wrong"),
@@ -48,19 +48,19 @@ const WRITES: [(Kind, &str, &str); 4] = [
     (Kind::ForceDelete, "force", "force-deletes"),
 ];
 
-/// The whole time line, or that of the user's program.
+/// Draws the timeline. Holdfast's own lanes are included only if the report is about Holdfast.
 pub(crate) fn draw(outcome: &Outcome) -> String {
     let is_shown = |lane: &Lane| outcome.is_about_holdfast || !OWN_GROUPS.contains(&lane.group);
     let axis = Axis::of(outcome);
     format!("<div class=timeline>{}{}</div>", axis.lanes(outcome, is_shown), axis.clients(outcome))
 }
 
-/// The lanes of Holdfast itself.
+/// Returns the lanes of Holdfast itself.
 pub(crate) fn draw_own(outcome: &Outcome) -> String {
     format!("<div class=timeline>{}</div>", Axis::of(outcome).lanes(outcome, |lane| OWN_GROUPS.contains(&lane.group)))
 }
 
-/// The name of a lane. The middle of each long word is marked, so that it can be left out.
+/// Renders a lane's name. The middle of each long word is marked up, so that the page can elide it.
 pub(crate) fn lane_name(name: &str) -> String {
     let word = |word: &str| {
         let characters: Vec<char> = word.chars().collect();
@@ -173,7 +173,7 @@ impl Axis {
         )
     }
 
-    /// A lane with a mark for each transaction of a cycle.
+    /// Returns a lane with a mark for each transaction of a cycle.
     fn cycle(&self, judged: &Judged) -> String {
         let mut steps: Vec<_> = judged.verdict.cycle.iter().collect();
         steps.sort_by_key(|step| step.began_ns);
@@ -246,7 +246,7 @@ impl Axis {
         )
     }
 
-    /// A numbered mark for each step. Steps at nearly the same time share one.
+    /// Returns a numbered mark for each step. Steps at nearly the same time share one.
     fn steps(&self, outcome: &Outcome) -> String {
         const PERCENT_APART_MIN: f64 = 4.0;
         let mut groups: Vec<Vec<(usize, &Step)>> = Vec::new();
@@ -276,7 +276,7 @@ impl Axis {
         in_rows(groups.into_iter().map(mark)).iter().map(|row| format!("<div class=marks>{row}</div>")).collect()
     }
 
-    /// The times of faults, as a background for all lanes.
+    /// Returns the times of faults, as a background for all lanes.
     fn bands(&self, outcome: &Outcome) -> String {
         let faults = outcome.lanes.iter().flat_map(|lane| &lane.bars).filter(|bar| bar.kind == Kind::Fault);
         let band = |bar: &Bar| {
@@ -287,13 +287,13 @@ impl Axis {
     }
 }
 
-/// The extra CSS class of a mark, and the range that it covers in percent. Near the right edge, a mark stands left of its time.
+/// Returns a mark's extra CSS class and its horizontal range in percent. Near the right edge, the mark is drawn left of its time.
 fn place_of_mark(at: f64, text: &str) -> (&'static str, Range<f64>) {
     let width = MARK_PERCENT + DIGIT_PERCENT * text.chars().count() as f64;
     if at + width > 100.0 { (" before", at - width..at) } else { ("", at..at + width) }
 }
 
-/// Puts each label into the first row in which it covers no other. The labels come from left to right.
+/// Puts each label into the first row where it overlaps no other label. `labels` must be sorted from left to right.
 fn in_rows(labels: impl IntoIterator<Item = (Range<f64>, String)>) -> Vec<String> {
     let mut rows: Vec<(f64, String)> = Vec::new();
     for (span, label) in labels {

@@ -10,12 +10,12 @@ use verdict::evaluation::{Finding, Judged};
 use verdict::evidence::{FaultEvidence, faults};
 use verdict::{Conclusion, FailureKind, Judgement};
 
-/// More faults are only counted.
+/// The maximum number of faults that a title names. Beyond that, it gives only their count.
 const FAULTS_NAMED_MAX: usize = 2;
-/// A fault has ended a role if the role was last seen within this time before it.
+/// A fault is assumed to have ended a role if the role was last seen within this time before the fault.
 pub(crate) const ROLE_SEEN_WITHIN_MS: u64 = 3_500;
 
-/// The title of a run. `None` if it would say no more than the scenario's name.
+/// Returns the title of a run, or `None` if it would say no more than the scenario's name.
 pub(crate) fn compose(judgement: &Judgement, scenario: &Scenario, timeline: &Timeline) -> Option<String> {
     let findings = &judgement.expectations;
     let is_wrong = |one: &&Finding| one.is_wrong();
@@ -60,7 +60,7 @@ pub(crate) fn compose(judgement: &Judgement, scenario: &Scenario, timeline: &Tim
     Some(format!("{result}{}", causes(scenario, timeline, &with_data, preposition)))
 }
 
-/// The subject of the title: the version that the servers reported, or else the StatefulSet with the data.
+/// Returns the subject of the title: the version that the servers reported, or else the StatefulSet with the data.
 fn subject(judged: &Judged, with_data: &BTreeSet<&str>, timeline: &Timeline) -> Option<String> {
     let history = timeline.facts.histories.iter().find(|history| history.load == judged.load)?;
     if !history.versions.is_empty() {
@@ -72,7 +72,7 @@ fn subject(judged: &Judged, with_data: &BTreeSet<&str>, timeline: &Timeline) -> 
     (sets.len() == 1).then(|| some_names(sets))
 }
 
-/// Such as ` after a crash of its primary`.
+/// Returns the part of the title that names the faults, such as ` after a crash of its primary`.
 fn causes(scenario: &Scenario, timeline: &Timeline, with_data: &BTreeSet<&str>, preposition: &str) -> String {
     let mut all = faults::collect(scenario, timeline);
     all.retain(|fault| fault.period.is_some());
@@ -80,7 +80,7 @@ fn causes(scenario: &Scenario, timeline: &Timeline, with_data: &BTreeSet<&str>, 
         .steps
         .iter()
         .any(|step| step.words[0] == "helm" && step.has_verb("upgrade") || step.name.as_deref() == Some("upgrade"));
-    // The deletions without a step of their own are those of the upgrade.
+    // In an upgrade scenario, deletions that no step injected belong to the upgrade, so they are not listed as faults.
     all.retain(|fault| !upgrades || fault.line.is_some());
     let mut names: Vec<String> = all.iter().map(|fault| describe(fault, timeline, with_data)).collect();
     names.extend(upgrades.then(|| "an upgrade".to_owned()));

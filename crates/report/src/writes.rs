@@ -12,7 +12,7 @@ use timeline::{Key, ObjectKind, StoredKind, Timeline};
 use super::relative;
 use super::secrets::{HIDDEN, Secrets};
 
-/// From this many writes on that change only numbers or times in the same fields, they count as renewals, and are shown as one.
+/// A series of at least this many writes that change only numbers or times in the same fields is shown as a single renewal.
 const RENEWALS_MIN: usize = 5;
 /// How many fields a sentence names.
 const FIELDS_SHOWN: usize = 6;
@@ -37,7 +37,7 @@ pub(crate) struct Write {
     pub(crate) verb: Verb,
     pub(crate) object: String,
     pub(crate) fields: Vec<String>,
-    /// How many renewals have followed.
+    /// The number of later renewals that were folded into this write.
     pub(crate) renewals: usize,
     /// Whether the write declared a pod or a node dead, which gets a sentence of its own.
     #[serde(skip)]
@@ -60,7 +60,7 @@ impl Write {
         account_of(self.caller.as_deref()?)
     }
 
-    /// Such as `the account operator changes statefulset/db: spec.replicas 3 → 5`.
+    /// Describes the write, as in `the account operator changes statefulset/db: spec.replicas 3 → 5`.
     pub(crate) fn sentence(&self) -> String {
         let caller = self.caller.as_deref().map_or_else(|| "Holdfast".to_owned(), caller_in_words);
         let verb = match self.verb {
@@ -83,7 +83,7 @@ impl Write {
     }
 }
 
-/// Whether a user's CRD defines this kind. Fault objects are left out, because their faults have lanes.
+/// Returns whether a user's CRD defines this kind. Fault objects are left out, because their faults have lanes.
 fn is_custom(kind: ObjectKind) -> bool {
     matches!(kind, ObjectKind::Stored(StoredKind::Custom(kind)) if kind.parts().1 != "holdfast.dev")
 }
@@ -131,7 +131,7 @@ pub(crate) fn collect(timeline: &Timeline, secrets: &Secrets) -> Activity {
     activity
 }
 
-/// The report follows the objects that accounts write, and all leases and custom objects.
+/// Returns whether the report tracks this change: a service account's write (except to an Event), or any change to a Lease or custom resource.
 fn is_followed(change: &Change) -> bool {
     let is_of_account = change.is_requested && change.caller.as_deref().and_then(account_of).is_some();
     is_of_account && change.kind != ObjectKind::Stored(StoredKind::Event)
@@ -139,7 +139,7 @@ fn is_followed(change: &Change) -> bool {
         || is_custom(change.kind)
 }
 
-/// What a write has done to an object, if anything.
+/// Returns the verb and the changed fields of a write, or `None` if it changed nothing.
 fn difference(
     kind: ObjectKind,
     is_forced: bool,
@@ -162,7 +162,7 @@ fn difference(
         (Some(old), Some(new)) if differs(old, new, "uid") || differs(old, new, "deletionTimestamp") => Verb::Delete,
         (Some(old), Some(new)) => {
             let mut changes = changed_fields(old, new);
-            // The status of a built-in kind follows from the write, unless only that was written.
+            // For built-in kinds, status changes are only a side effect of the write, so drop them unless nothing else changed.
             if !is_custom(kind) && changes.iter().any(|change| !change.path.starts_with("status.")) {
                 changes.retain(|change| !change.path.starts_with("status."));
             }
@@ -192,7 +192,7 @@ impl Activity {
     }
 }
 
-/// The field that names the state of an object, or else its conditions that are true, or else its simple fields.
+/// Summarizes a status by its `phase`, `state` or `status` field, or else by its true conditions, or else by its simple fields.
 fn status_in_words(status: &Value) -> String {
     if let Some(state) = ["phase", "state", "status"].into_iter().find_map(|field| status[field].as_str()) {
         return state.to_owned();
@@ -218,8 +218,8 @@ fn status_in_words(status: &Value) -> String {
     }
 }
 
-/// Keeps only the first write of each series of renewals. A value that repeats is no time or counter, so its writes are no
-/// renewals.
+/// Keeps only the first write of each series of renewals. Writes that repeat a value are not renewals, because timestamps and
+/// counters never repeat.
 fn fold_renewals(writes: &mut Vec<Write>) {
     let has_number = |change: &FieldChange| {
         change.after.as_ref().is_some_and(|value| value.contains(|one: char| one.is_ascii_digit()))

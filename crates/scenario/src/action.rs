@@ -110,7 +110,7 @@ pub(crate) struct Usage {
 /// Replaces the former names of verbs and flags in a command line with their present names.
 pub fn own_words(words: &[String]) -> Vec<String> {
     match words.first().filter(|first| TOOLS.contains(&first.as_str())) {
-        // The flags of kubectl and Helm are not for our parser.
+        // Holdfast does not parse the arguments of kubectl or Helm, so keep only the tool's name.
         Some(tool) => vec![tool.clone()],
         None => join_words(former_names::convert(words)),
     }
@@ -159,12 +159,12 @@ impl Action {
         Ok(Self { words: words.to_vec(), ..command })
     }
 
-    /// Whether the action runs kubectl or Helm.
+    /// Returns whether the action runs kubectl or Helm.
     pub const fn is_tool(&self) -> bool {
         matches!(self.verb, StepVerb::Kubectl | StepVerb::Helm)
     }
 
-    /// The verb, if it is one of the crate `cli`, such as `delete` or `scale`.
+    /// Returns the subcommand if the `cli` crate defines it, such as `delete` or `scale`.
     pub const fn cluster_verb(&self) -> Option<&Verb> {
         match &self.verb {
             StepVerb::Cluster(verb) => Some(verb),
@@ -172,7 +172,7 @@ impl Action {
         }
     }
 
-    /// The fault that the command injects or ends.
+    /// Returns the fault that the command injects or ends.
     pub const fn injection(&self) -> Option<&Injection> {
         match &self.verb {
             StepVerb::Fault(Fault::Inject(injection)) => Some(injection),
@@ -180,18 +180,18 @@ impl Action {
         }
     }
 
-    /// Whether the action patches a Secret or a ConfigMap. Its words then contain values of that object.
+    /// Returns whether the action patches a Secret or a ConfigMap. Its words then contain values of that object.
     pub fn patches_config(&self) -> bool {
         let Some(Verb::Patch(args)) = self.cluster_verb() else { return false };
         matches!(Targets::parse_one(&args.target), Ok((Resource::Secret | Resource::ConfigMap, _)))
     }
 
-    /// Whether the action only lists faults or changes.
+    /// Returns whether the action only lists faults or changes.
     pub const fn is_listing(&self) -> bool {
         matches!(self.verb, StepVerb::Fault(Fault::List(_)) | StepVerb::Experiment(Experiment::Changes(_)))
     }
 
-    /// Whether the command can be executed while a scenario runs on a cluster.
+    /// Returns whether the command can be executed while a scenario runs on a cluster.
     pub(crate) const fn can_be_step(&self) -> bool {
         match &self.verb {
             StepVerb::Cluster(verb) => !matches!(
@@ -223,7 +223,7 @@ impl Action {
     }
 }
 
-/// The message of an error about a command line, without the usage of the command.
+/// Returns the message of an error about a command line, without the usage of the command.
 pub fn reason(error: &clap::Error) -> String {
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand | ErrorKind::MissingSubcommand => {

@@ -15,10 +15,10 @@ use serde_json::Value;
 use super::action::reason;
 use crate::Error;
 
-/// Options of `up` that a run sets itself, or has another field for.
+/// The `up` options that `cluster` cannot contain, because the run sets them itself or another scenario field covers them.
 const RESERVED: [&str; 4] = ["data-dir", "detach", "filename", "new-cluster"];
 
-/// Unlike other flags, this one can be on without being given: by its variable, or by `needs`.
+/// Turns `--host-programs` off explicitly. Unlike other flags, it can also be enabled by its environment variable or by `needs`.
 const NO_HOST_PROGRAMS: &str = "--host-programs=false";
 
 /// The field `cluster` of a scenario.
@@ -39,7 +39,7 @@ pub struct ClusterOptions {
 }
 
 impl ClusterOptions {
-    /// The fields are the flags of `up`. A file is relative to `dir`.
+    /// Parses the fields of `cluster` as flags of `up`. File paths are relative to `dir`.
     pub(crate) fn read(
         given: BTreeMap<String, Value>,
         fill: impl Fn(Value) -> Value,
@@ -59,7 +59,7 @@ impl ClusterOptions {
                     Value::String(file) if ["images", "ceph", "show"].contains(&name.as_str()) => {
                         Some(format!("--{name}={}", dir.join(file).display()))
                     }
-                    // A stored scenario may name this former network.
+                    // A stored scenario may still use `netns`, the former name of the `pods` network.
                     Value::String(text) if name == "network" && text == "netns" => Some("--network=pods".to_owned()),
                     Value::String(text) => Some(format!("--{name}={text}")),
                     other => Some(format!("--{name}={other}")),
@@ -94,25 +94,25 @@ impl ClusterOptions {
         self.up.options(Path::new("")).nodes.pulls == Some(true)
     }
 
-    /// Whether the scenario asks for privileged pods. Only the person who runs it can allow them.
+    /// Returns whether the scenario asks for privileged pods. Only the person who runs it can allow them.
     pub fn needs_privileged(&self) -> bool {
         self.up.privileged.allow_privileged
     }
 
-    /// The numbers of servers and nodes.
+    /// Returns the numbers of servers and nodes.
     pub fn size(&self) -> (Option<u64>, Option<u64>) {
         let options = self.up.options(Path::new(""));
         (options.servers, options.agents)
     }
 }
 
-/// The flags of `up` that are fields.
+/// Returns the `up` flags that are allowed as fields of `cluster`.
 fn options() -> Vec<Arg> {
     let is_field = |option: &&Arg| option.get_long().is_some_and(|name| !RESERVED.contains(&name));
     ClusterOptions::command().get_arguments().filter(is_field).cloned().collect()
 }
 
-/// Describes an error about a flag as one about its field.
+/// Rewords a clap error about an `up` flag to refer to the matching field of `cluster`.
 fn explain(error: &clap::Error) -> String {
     let Some(flag) = error.get(ContextKind::InvalidArg).map(ToString::to_string) else { return reason(error) };
     let name = flag.trim_start_matches('-').split([' ', '=', '[']).next().unwrap_or_default();

@@ -11,7 +11,7 @@ use super::action::Action;
 pub use super::objects::Objects;
 use crate::Error;
 
-/// The timeout of a condition in `steady` or `end` that names none.
+/// The default timeout of a condition in `steady` or `end`.
 pub const TIMEOUT_MS_DEFAULT: u64 = 30_000;
 
 /// A condition that is waited for, with its timeout.
@@ -53,7 +53,7 @@ impl ConditionLine {
 }
 
 impl Awaited {
-    /// The condition that a command waits for, if it does nothing else.
+    /// Returns the condition of a command that only waits, or `None` for any other command.
     pub fn from_action(action: &Action) -> Result<Option<Self>, Error> {
         let namespace = action.globals.namespace().to_owned();
         Ok(match action.cluster_verb() {
@@ -90,7 +90,7 @@ impl Condition {
         Objects::parse(words, &Selection::default(), namespace).map(Self::WorkloadRolledOut)
     }
 
-    /// The objects that the condition names. `None` for the rollout of a set.
+    /// Returns the objects that the condition names, or `None` for the rollout of a set.
     pub const fn objects(&self) -> Option<&Objects> {
         match self {
             Self::Met { objects, .. } | Self::Gone(objects) | Self::WorkloadRolledOut(objects) => Some(objects),
@@ -98,7 +98,7 @@ impl Condition {
         }
     }
 
-    /// A description of the status condition or field that is waited for. `None` if a healthy object may lack it.
+    /// Returns a description of the status condition or field that is waited for, or `None` if a healthy object may lack it.
     pub fn awaited_field(&self) -> Option<String> {
         match self {
             // A pod has this condition only while it is held.
@@ -110,7 +110,7 @@ impl Condition {
         }
     }
 
-    /// Whether the snapshot has any object that the condition names.
+    /// Returns whether the snapshot has any object that the condition names.
     pub fn has_object_in(&self, snapshot: &Snapshot) -> bool {
         match self {
             Self::RolledOut(set) => snapshot.uid(ObjectKind::StatefulSet, set).is_some(),

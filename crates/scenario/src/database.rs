@@ -20,9 +20,9 @@ pub struct SecretKey {
 }
 
 impl SecretKey {
-    /// The field `password` of a load.
+    /// Parses the `password` field of a load.
     pub(crate) fn read(given: &FileLoad, reader: &Reader) -> Result<Option<Self>, Error> {
-        // The parser's own message would quote a password.
+        // Replace the parser's error, because it could quote a password.
         let key = given.password.as_ref().map(Self::deserialize).transpose();
         let key = key.map_err(|_| "password: expected the key of a Secret, as in {secret: NAME, key: KEY}")?;
         Ok(key.map(|Self { secret, key }| Self { secret: reader.fill(&secret), key: reader.fill(&key) }))
@@ -41,7 +41,7 @@ pub struct Database {
 }
 
 impl Database {
-    /// `url` is the value of `client`.
+    /// Reads a load's database settings. `url` is the value of its `client` field.
     pub(crate) fn read(url: &str, model: Model, given: &FileLoad, reader: &Reader) -> Result<Self, Error> {
         let target: Target = reader.fill(url).parse().at("client")?;
         let isolation = given.isolation.as_ref().map(|text| reader.fill(text).parse()).transpose();
@@ -65,7 +65,7 @@ impl Database {
         })
     }
 
-    /// The URL and the statements, each with a name, for the report.
+    /// Returns the URL and the statements, each with a name, for the report.
     pub(crate) fn statements(&self) -> Vec<(&'static str, String)> {
         let mut all = vec![("client", self.target.to_string())];
         all.extend(self.before.iter().map(|statement| ("before", statement.clone())));

@@ -42,7 +42,7 @@ impl Document {
         self.field(field).map_or(&[], Yaml::items)
     }
 
-    /// Returns the text with these steps and this seed. `further` replaces other fields.
+    /// Returns the scenario's text with the given steps and seed. The fields in `further` replace those with the same names.
     pub fn text_with(&self, steps: &[PlannedStep], seed: u64, further: &Fields) -> String {
         let mut edited = self.clone();
         let originals: Vec<_> = steps.iter().map(|step| step.typed.as_ref().map(|typed| &typed.step)).collect();
@@ -84,8 +84,9 @@ impl Document {
     }
 }
 
-/// Writes a list field. An item from `old_lines` keeps its comments, and also its text unless it has changed. `old_values` are
-/// those items parsed, because an item with an alias cannot be parsed alone.
+/// Serializes a list field. An item from `old_lines` keeps its comments and, if unchanged, its text.
+///
+/// `old_values` holds the parsed old items, because an item with a YAML alias cannot be parsed on its own.
 fn list_text(old_lines: &[String], old_values: &[Yaml], items: &[Yaml], originals: &[Option<&Yaml>]) -> Option<String> {
     let (head, mut rest) = old_lines.split_first()?;
     let is_comment = |line: &String| line.trim().is_empty() || line.trim_start().starts_with('#');

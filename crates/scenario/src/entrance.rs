@@ -1,6 +1,6 @@
 //! The entrance of a load: the addresses at which an application reaches the database from a pod of its own.
 //!
-//! After the step of `then`, a client inside a pod keeps the old login until that fails.
+//! After the step named in `then`, a client inside a pod keeps using the old credentials until they fail.
 //!
 //! The client node has the hostname label of `n1`, so that it adds no empty domain to a spread constraint. A pod that tolerates
 //! every taint can land there, and an event that hits its node then hits the application, too.
@@ -20,9 +20,9 @@ const ADDRESSES_MAX: usize = 64;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Address {
-    /// For a ready-made client.
+    /// A database URL, used by a built-in client.
     Url(Target),
-    /// For a recipe.
+    /// A host and port, used by a recipe.
     Host { name: String, port: u16 },
 }
 
@@ -40,7 +40,7 @@ pub struct ApplicationPod {
 }
 
 impl ApplicationPod {
-    /// A description of the pod. `None` if it has no labels, and is in the namespace of the database.
+    /// Returns a description of the pod, or `None` if it has no labels and is in the namespace of the database.
     pub fn words(&self) -> Option<String> {
         let with = |labels: &BTreeMap<String, String>| {
             let pairs: Vec<String> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
@@ -83,7 +83,7 @@ impl Address {
         given.texts().iter().map(|text| Self::parse(&reader.fill(text), way)).collect()
     }
 
-    /// `HOST:PORT`.
+    /// Returns the address as `HOST:PORT`.
     pub fn place(&self) -> String {
         match self {
             Self::Url(target) => format!("{}:{}", target.host(), target.port()),

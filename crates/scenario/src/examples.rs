@@ -146,7 +146,7 @@ pub(crate) mod tests {
             Self { text: self.text.replace('@', value), path: format!("{}{segment}", self.path) }
         }
 
-        /// The positions one level below. The parser itself lists the fields, so a new field cannot be forgotten.
+        /// Returns the positions nested directly in this one. Field names come from the parser's error, so new fields are covered automatically.
         fn children<T: DeserializeOwned>(&self) -> Vec<Self> {
             let error_of = |value| self.read::<T>(value, &[]).err().unwrap_or_default();
             let field = |name: &str| self.inner(&format!("{{{name}: @}}"), &format!(": {name}"));
@@ -178,7 +178,7 @@ pub(crate) mod tests {
                 let Err(error) = hole.read::<T>(shape, examples) else { continue };
                 let context = format!("{}: {error}", hole.text.replace('@', shape));
                 assert!(!error.split(' ').any(|word| RUST_WORDS.contains(&word)), "{context}");
-                // A valid value, in a map that lacks another field.
+                // The value is valid, but its map lacks another required field.
                 if error.contains("missing field") {
                     assert!(error.starts_with("line 1: ") && error.contains(", as in `"), "{context}");
                     continue;

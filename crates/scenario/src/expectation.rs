@@ -45,7 +45,7 @@ pub struct Expectation {
     pub text: String,
     pub claim: Claim,
     pub mode: Mode,
-    /// The index of the step from whose start its times count. `None` means the start of the run.
+    /// The index of the step whose start is time zero for this expectation. `None` means the start of the run.
     pub after: Option<usize>,
 }
 
@@ -69,13 +69,13 @@ pub enum Claim {
     Object(ObjectClaim),
     /// After the faults, the pods are back and writes succeed.
     Recovers,
-    /// The operator of the scenario is at rest in the end.
+    /// The scenario's operator is idle at the end of the run.
     OperatorRests,
     /// No container of the operator exits without a fault.
     OperatorStaysUp,
     /// No container ends without a fault.
     StaysUp,
-    /// The run has this evidence. Without it the run is undecided, and never wrong.
+    /// The run produced the required evidence. If the evidence is missing, the run is undecided rather than failed.
     Observed(Requirement),
     /// No step has made a change that Holdfast allows and Kubernetes rejects.
     KubernetesAccepts,
@@ -91,9 +91,9 @@ pub enum Claim {
 /// Evidence without which a run must not pass.
 #[derive(Debug)]
 pub enum Requirement {
-    /// The account fault of the step in this line has hit a request.
+    /// The service account fault on this line of the scenario has affected at least one API request.
     RequestHit(u64),
-    /// The step with this index has hit one of these pods.
+    /// The step with this index has affected at least one of these pods.
     PodsHit(usize, Pods),
     /// Each pod of this load has responded before the first fault.
     Answered(String),
@@ -151,21 +151,21 @@ pub enum Mode {
     /// The claim must hold at the first step, or else the run has no verdict.
     SteadyBefore,
     SteadyAfter,
-    /// At some moment up to this time.
+    /// The claim must hold at some moment up to this time.
     By(u64),
     Ever,
     Never,
     Always,
     During(u64, u64),
-    /// For this long, from the start of the first fault.
+    /// The claim must hold for this long, starting with the first fault.
     FromFirstFault(u64),
-    /// While any fault lasts.
+    /// The claim must hold while any fault is active.
     DuringFaults,
     End,
 }
 
 impl Mode {
-    /// Whether the claim must hold during a whole period, rather than at one moment.
+    /// Returns whether the claim must hold during a whole period, rather than at one moment.
     pub const fn is_throughout(self) -> bool {
         matches!(self, Self::Never | Self::Always | Self::During(..) | Self::FromFirstFault(_) | Self::DuringFaults)
     }
@@ -194,7 +194,7 @@ pub(crate) struct FileExpectation {
 }
 
 impl Expectation {
-    /// The two expectations for a line of the steady state.
+    /// Returns the two expectations for one line of `steady`: one for before the steps, and one for afterwards.
     pub(crate) fn steady(place: &str, line: &str, reader: &mut Reader, loads: &[Load]) -> Result<Vec<Self>, Error> {
         let mut read = |(mode, when)| {
             let (text, claim) = (format!("steady {when}: {}", reader.fill(line)), Claim::read(line, reader, loads)?);
@@ -203,8 +203,8 @@ impl Expectation {
         [(Mode::SteadyBefore, "before"), (Mode::SteadyAfter, "afterwards")].into_iter().map(&mut read).collect()
     }
 
-    /// Adds an expectation for each load with a model that has none. Transactions need an explicit one, because only the user
-    /// knows the promised level.
+    /// Adds a consistency expectation for each load that has a model but no such expectation. Transaction loads need an explicit
+    /// one, because only the user knows the promised isolation level.
     pub(crate) fn add_for_models(all: &mut Vec<Self>, loads: &[Load]) -> Result<(), Error> {
         for (Load { place, name, .. }, model) in
             loads.iter().filter_map(|load| Some((load, load.model.as_ref()?.model)))
@@ -246,7 +246,7 @@ impl Expectation {
         }
     }
 
-    /// The condition that a run waits for, if the expectation has one of these modes.
+    /// Returns the condition that a run waits for, if the expectation has one of these modes.
     pub fn awaited_in(&self, modes: &[Mode]) -> Option<&ConditionLine> {
         match &self.claim {
             Claim::State(asked) if modes.contains(&self.mode) => Some(asked),
@@ -254,7 +254,7 @@ impl Expectation {
         }
     }
 
-    /// The names of the checkers that these expectations turn off.
+    /// Returns the names of the checkers that these expectations turn off.
     pub fn excused(all: &[Self]) -> Vec<String> {
         let name = |one: &Self| match &one.claim {
             Claim::Checker { name, is_excused: true } => Some(name.clone()),
@@ -406,13 +406,13 @@ impl FileExpectation {
         }
     }
 
-    /// The name of the field that has the claim.
+    /// Returns the name of the field that has the claim.
     fn claim_field(&self) -> &'static str {
         let fields = [("always", &self.always), ("never", &self.never), ("ever", &self.ever), ("end", &self.end)];
         fields.into_iter().find(|(_, text)| text.is_some()).map_or("that", |(name, _)| name)
     }
 
-    /// The mode, its words, and the text of the claim.
+    /// Returns the mode, a description of the mode, and the text of the claim.
     fn mode(&self, reader: &Reader) -> Result<(Mode, String, &String), Error> {
         let that = || self.that.as_ref().ok_or("`by` and `during` need `that`");
         let mut found = Vec::new();
@@ -451,7 +451,7 @@ impl FileExpectation {
 }
 
 impl Requirement {
-    /// Reads `is: answered` or `is: login-kept`, and returns its text, too.
+    /// Parses `is: answered` or `is: login-kept`, and returns the requirement with its description.
     fn of_load(is: &str, name: &str, loads: &[Load]) -> Result<(Self, String), Error> {
         let model = loads.iter().find(|load| load.name == name).and_then(|load| load.model.as_ref());
         let model = model.ok_or_else(|| format!("{name:?} is no load with a model"))?;
@@ -466,7 +466,7 @@ impl Requirement {
 }
 
 impl Claim {
-    /// Reads a word of [`OF_RUN`], and sets its text.
+    /// Parses one of the keywords in [`OF_RUN`], and writes the claim's description to `text`.
     fn of_run(word: &str, text: &mut String) -> Self {
         let (claim, words) = match word {
             WHOLE_LOG => (Self::Observed(Requirement::WholeLog), "the log has all events of the run"),
@@ -478,7 +478,7 @@ impl Claim {
         claim
     }
 
-    /// Reads `updated pods -l LABELS`, and sets its text.
+    /// Parses `updated pods -l LABELS`, and writes the claim's description to `text`.
     fn updated(line: &str, reader: &Reader, text: &mut String) -> Result<Self, Error> {
         let pods = Pods::parse_hits(reader.words(line)?.split_off(1))?;
         *text = format!("each {pods} is updated");

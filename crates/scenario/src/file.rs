@@ -31,29 +31,29 @@ use crate::{At as _, Error};
 
 const SERVERS_DEFAULT: u64 = 3;
 const NODES_DEFAULT: u64 = 3;
-/// The pause after the last step, if the file has none.
+/// The default pause after the last step.
 const REST_MS_DEFAULT: u64 = 10_000;
 /// A longer error is cut off.
 const ERROR_CHARS_MAX: usize = 1_000;
 /// A file with more steps is refused.
 const STEPS_MAX: usize = 10_000;
-/// A file with more expectations is refused. Those of the steady state count, too.
+/// The maximum number of expectations in a file, including those of the steady state.
 const EXPECTATIONS_MAX: usize = 1_000;
 
 /// A valid scenario. Before it runs, the cluster is checked for the servers, nodes and sets that it needs.
 #[derive(Debug)]
 pub struct Scenario {
     pub about: String,
-    /// The seed of the simulator, and of `any`.
+    /// The random seed for the simulator and for `any` selectors.
     pub seed: Option<u64>,
-    /// The least number of servers at the start. `nodes` is the same for nodes.
+    /// The minimum number of servers at the start. `nodes` is the minimum number of nodes.
     pub servers: u64,
     pub nodes: u64,
     /// The cluster that is made for the run, unless the user names one.
     pub own_cluster: Option<ClusterOptions>,
     /// Programs that the machine must have, each with its package.
     pub needs: BTreeMap<String, String>,
-    /// The sets that are there at the beginning, and how many pods each has in the simulator.
+    /// The StatefulSets that exist at the start, each with its number of pods in the simulator.
     pub sets: BTreeMap<String, u32>,
     /// The manifests that are applied first: files, examples and objects.
     pub apply: Vec<Value>,
@@ -70,7 +70,7 @@ pub struct Scenario {
     pub(crate) sweep: Vec<Grid>,
     /// The steps, in the order of their execution.
     pub steps: Vec<Step>,
-    /// The steps that a search may draw. A run ignores them.
+    /// The steps that a search may choose at random. A normal run ignores them.
     pub actions: Vec<Step>,
     /// All expectations, including those of the steady state.
     pub expectations: Vec<Expectation>,
@@ -81,7 +81,7 @@ pub struct Scenario {
     /// The seeds that the simulator runs. A real cluster runs once for each.
     pub seeds: Option<RangeInclusive<u64>>,
     pub times: u32,
-    /// The failure rate with which the scenario was saved. With a rate, it is repeated only until its first failure.
+    /// The failure rate recorded when the scenario was saved. If set, repetition stops at the first failure.
     pub rate: Option<Rate>,
     pub(crate) parameters: Values,
     /// The parameters and the picks.
@@ -146,7 +146,7 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
-    /// The values of `picked` replace those with the same names.
+    /// Creates a reader. Entries in `picked` override the entries in `values` with the same names.
     pub(crate) fn new(mut values: Values, picked: &BTreeMap<String, String>) -> Self {
         for (name, value) in picked {
             values.set(name, value);
@@ -158,7 +158,7 @@ impl Reader {
         self.values.fill(text)
     }
 
-    /// The length of time in a field, if it is given.
+    /// Parses an optional duration field into milliseconds.
     pub(crate) fn time(&self, field: &str, text: Option<&String>) -> Result<Option<u64>, Error> {
         text.map(|text| duration::parse_ms(&self.fill(text))).transpose().at(field)
     }
@@ -192,7 +192,7 @@ impl Scenario {
         Self::parse(&Source { text: text.to_owned(), ..Source::default() }, &BTreeMap::new())
     }
 
-    /// The steps of `setup`, `steps` and `actions`.
+    /// Returns the steps of `setup`, `steps` and `actions`.
     pub fn all_steps(&self) -> impl Iterator<Item = &Step> {
         self.setup.iter().chain(&self.steps).chain(&self.actions)
     }
@@ -201,19 +201,19 @@ impl Scenario {
         self.expectations.iter().any(|one| matches!(one.claim, Claim::Recovers))
     }
 
-    /// How long a run without the expectation `recovers` waits for its pods after the faults. It is 0 if no load has a model.
+    /// Returns how long a run without the expectation `recovers` waits for its pods after the faults. It is 0 if no load has a model.
     pub fn settle_ms(&self) -> u64 {
         let models = self.loads.iter().filter_map(|load| load.model.as_ref());
         models.map(|model| model.settle_ms.unwrap_or(SETTLE_MS_DEFAULT)).max().unwrap_or(0)
     }
 
-    /// How long a program may show no progress before it counts as stuck.
+    /// Returns how long a program may show no progress before it counts as stuck.
     pub fn patience_ms(&self) -> u64 {
         let given = self.loads.iter().filter_map(|load| load.model.as_ref()?.settle_ms);
         given.fold(self.ready_ms.unwrap_or(READY_MS_DEFAULT), u64::max)
     }
 
-    /// Parses the scenario, and each command line in it. A pick that is missing in `picked` stands for the first server or node.
+    /// Parses the scenario and each command line in it. A pick missing from `picked` gets the first server or node as a placeholder.
     pub fn parse(source: &Source, picked: &BTreeMap<String, String>) -> Result<Self, Error> {
         let scenario = Self::parse_draft(source, picked)?;
         if !scenario.has_field_steps {
@@ -234,7 +234,7 @@ impl Scenario {
         })
     }
 
-    /// The conditions of its steps and expectations, each with its place.
+    /// Returns the conditions of its steps and expectations, each with its place.
     pub fn conditions(&self) -> impl Iterator<Item = (String, &ConditionLine)> {
         let steps = self.setup.iter().chain(&self.steps);
         let of_steps = steps.flat_map(|step| step.conditions().map(|asked| (format!("{}: when", step.place), asked)));
@@ -668,13 +668,13 @@ rest: 3s
         }
     }
 
-    /// A runner with a fixed seed.
+    /// Returns a runner with a fixed seed.
     fn runner(cases: u32) -> TestRunner {
         let config = Config { cases, failure_persistence: None, ..Config::default() };
         TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha))
     }
 
-    /// The words of a command in a container, and how a file has them.
+    /// Generates the arguments of a container command, and whether the scenario file writes them as a list.
     fn command() -> impl Strategy<Value = (Vec<String>, bool)> {
         (prop::collection::vec("[ a-c'\"\\\\#$é\n{}\\[\\]:,&*!|>%@`-]{0,8}", 1..4), any::<bool>())
     }

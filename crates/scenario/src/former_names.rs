@@ -1,6 +1,6 @@
 //! Converts the former names of commands and flags in a stored scenario, such as that of a kept run or of an archive.
 
-/// The command line of a step or a condition, with the present names.
+/// Returns the command line of a step or a condition, with former command and flag names replaced by the current ones.
 pub(crate) fn convert(words: &[String]) -> Vec<String> {
     let mut words = words.to_vec();
     for word in words.iter_mut().take_while(|word| *word != "--") {
@@ -25,8 +25,8 @@ pub(crate) fn convert(words: &[String]) -> Vec<String> {
     words
 }
 
-/// The index of the next word that is neither a flag nor its value. Each global flag has a value, as has each flag of `compare`
-/// and `judge`.
+/// Returns the index of the next positional argument. Assumes that every flag takes a value, which is true of the global flags
+/// and of the flags of `compare` and `judge`.
 fn next_positional(words: &[String], mut index: usize) -> Option<usize> {
     while let Some(flag) = words.get(index)?.strip_prefix('-') {
         let has_value = if flag.starts_with('-') { flag.contains('=') } else { flag.len() > 1 };

@@ -14,7 +14,7 @@ use crate::{At as _, Error};
 
 pub(crate) const LOADS_MAX: usize = 16;
 pub(crate) const CLIENTS_MAX: u32 = 64;
-/// Transactions must run concurrently, even if only the clients of one pod reach a primary.
+/// The default number of clients for `append`. Several are needed, so that transactions overlap even if only one pod's clients reach a primary.
 const APPEND_CLIENTS_DEFAULT: u32 = 4;
 const APPEND_EVERY_MS_DEFAULT: u64 = 20;
 const EVERY_MS_MIN: u64 = 10;
@@ -22,7 +22,7 @@ const EVERY_MS_MIN: u64 = 10;
 const MODEL_EVERY_MS_MIN: u64 = 1;
 const EVERY_MS_MAX: u64 = 3_600_000;
 const EVERY_MS_DEFAULT: u64 = 100;
-/// A program that runs longer is killed, and has failed.
+/// The default timeout of a load's program. A program that exceeds it is killed and counts as failed.
 const TIMEOUT_MS_DEFAULT: u64 = 10_000;
 /// How long the loads run before the first step.
 pub const WARM_UP_MS: u64 = 1_000;
@@ -35,7 +35,7 @@ pub struct Load {
     pub name: String,
     pub clients: u32,
     pub every_ms: u64,
-    /// The server or node beside which the clients run. A partition cuts them off together with it.
+    /// The server or node where the clients are located. A partition that isolates this server or node also isolates the clients.
     pub at: Option<Selector>,
     /// The command that runs for each change, in a load without a model.
     pub program: Option<Vec<String>>,
@@ -44,12 +44,12 @@ pub struct Load {
 }
 
 impl Load {
-    /// Whether this is the default load, in which each client increments a counter in its own ConfigMap.
+    /// Returns whether this is the default load, in which each client increments a counter in its own ConfigMap.
     pub const fn is_built_in(&self) -> bool {
         self.program.is_none() && self.model.is_none()
     }
 
-    /// What its clients do, where, and how often.
+    /// Describes what the load's clients do, where they run, and how often.
     pub fn describe(&self) -> String {
         let what = match &self.model {
             Some(model) => model.describe(),
@@ -65,7 +65,7 @@ impl Load {
         format!("{what}; clients{each}: {}{readers}, every {every}, with a timeout of {timeout}", self.clients)
     }
 
-    /// Its command lines, each with the name of its field.
+    /// Returns the load's command lines, each with the name of its field.
     pub fn commands(&self) -> Vec<(&'static str, String)> {
         let line =
             |words: &Vec<String>| words.iter().map(|word| shell_word(Path::new(word))).collect::<Vec<_>>().join(" ");
@@ -125,13 +125,13 @@ pub(crate) struct FileSuccessor {
 }
 
 impl FileLoad {
-    /// The step that `then` names, and the load after it.
+    /// Returns the name of the step in `then`, and the load that applies after that step.
     pub(crate) fn successor(&self) -> Option<(String, Self)> {
         let FileSuccessor { after, within, client, port, user, password, entrance } = self.then.clone()?;
         Some((after, Self { within: Some(within), client, port, user, password, entrance, then: None, ..self.clone() }))
     }
 
-    /// `dir` is the directory of the scenario.
+    /// Validates the fields and builds the load. `dir` is the scenario's directory.
     pub(crate) fn read(self, place: &str, reader: &Reader, former: &[Load], dir: &Path) -> Result<Load, Error> {
         api::name::check_set_name(&self.name).map_err(|error| error.to_string()).at("name")?;
         if RESERVED.contains(&self.name.as_str()) || former.iter().any(|load| load.name == self.name) {

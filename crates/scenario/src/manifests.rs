@@ -62,7 +62,7 @@ pub fn read(source: &Source, scenario: &Scenario) -> Result<Vec<Manifest>, CliEr
     Ok(objects)
 }
 
-/// The sets of `sets`, for a cluster that is made for the run.
+/// Returns a manifest for each entry of the `sets` field. Used only when the run creates its own cluster.
 fn of_sets(source: &Source, scenario: &Scenario) -> Result<Vec<Manifest>, CliError> {
     let name = format!("{}: sets", source.path.display());
     let pulls = scenario.own_cluster.as_ref().is_some_and(ClusterOptions::pulls);
@@ -76,7 +76,7 @@ fn of_sets(source: &Source, scenario: &Scenario) -> Result<Vec<Manifest>, CliErr
     Ok(Manifests::of(texts, None)?.objects)
 }
 
-/// The manifest of a set whose pods do nothing.
+/// Returns the manifest of a set whose pods do nothing.
 pub fn idle_set(name: &str, replicas: u32, is_parallel: bool, has_claim: bool) -> Value {
     let mut container = json!({"name": "main", "image": "pause"});
     let mut spec = json!({

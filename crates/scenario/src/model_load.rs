@@ -25,7 +25,7 @@ pub const SETTLE_MS_DEFAULT: u64 = 30_000;
 const KEYS_DEFAULT: u32 = 3;
 const LISTS_DEFAULT: u32 = 8;
 const KEYS_MAX: u32 = 100;
-/// Linux limits an argument to 128 KiB.
+/// The maximum `size`, in bytes. It stays below the Linux limit of 128 KiB for one argument.
 const SIZE_MAX: u64 = 65_536;
 pub const PADDING_VARIABLE: &str = "PADDING";
 
@@ -37,15 +37,15 @@ pub struct ModelLoad {
     /// The image of pods that are made for the clients.
     pub image: Option<String>,
     pub way: ClientKind,
-    /// The further variables of its commands. A run adds those of a recipe.
+    /// Extra variables for the load's commands. A recipe's variables are added at run time.
     pub variables: Vec<(&'static str, String)>,
     pub functions: Vec<Function>,
     pub keys: u32,
     /// How many bytes of padding each `add` writes beside its value.
     pub size: Option<RangeInclusive<u64>>,
-    /// The number of further clients in each pod that only read.
+    /// The number of extra read-only clients in each pod.
     pub readers: u32,
-    /// How long the program may take to recover, and to show a write, if the file says so.
+    /// How long the program may take to recover and to make a write visible. `None` if the scenario does not set it.
     pub settle_ms: Option<u64>,
     /// The addresses to which the application's client writes, from the node for clients. Empty if there is no such client.
     pub entrance: Vec<Address>,
@@ -69,7 +69,7 @@ pub enum ClientKind {
 }
 
 impl ModelLoad {
-    /// `program` has the words of `run`.
+    /// Reads the fields of a load with a model. `program` is the `run` field, split into words.
     pub(crate) fn read(
         given: &FileLoad,
         program: Option<&Vec<String>>,
@@ -175,22 +175,22 @@ impl ModelLoad {
         }))
     }
 
-    /// The namespace and the labels of the pods in which its clients run, unless they have pods of their own.
+    /// Returns the namespace and label selector of the pods that host the clients. `None` if the clients have dedicated pods.
     pub fn host_pods(&self) -> Option<(&str, &str)> {
         self.image.is_none().then_some((&self.pods.namespace, &self.pods.selector))
     }
 
-    /// The load as it is at the end of the run: the one in `then`, if there is one.
+    /// Returns the load as it is at the end of the run: the one in `then`, if there is one.
     pub fn last(&self) -> &Self {
         self.then.as_ref().map_or(self, |(_, next)| next)
     }
 
-    /// Whether this load or the one in `then` has an entrance.
+    /// Returns whether this load or the one in `then` has an entrance.
     pub fn has_application(&self) -> bool {
         !self.entrance.is_empty() || !self.last().entrance.is_empty()
     }
 
-    /// Whether the padding of `size` is known to be written to the database.
+    /// Returns whether the padding of `size` is known to be written to the database.
     pub fn writes_padding(&self) -> bool {
         self.model == Model::Set && self.way.writes_padding()
     }
@@ -207,7 +207,7 @@ impl ModelLoad {
         if let ClientKind::Recipe(named) = &self.way { Some(named) } else { None }
     }
 
-    /// The model, and where its clients run.
+    /// Describes the model and where its clients run.
     pub(crate) fn describe(&self) -> String {
         let model = match self.model {
             Model::Set => "adds of unique numbers to a set, and reads of it".to_owned(),
@@ -224,7 +224,7 @@ impl ModelLoad {
         }
     }
 
-    /// The command line or the statements of each operation. Empty for a long-running program.
+    /// Returns the command line or the statements of each operation. Empty for a long-running program.
     pub fn commands(&self) -> Vec<(&'static str, String)> {
         let (lines, fails_with) = match &self.way {
             ClientKind::Commands { lines, fails_with } => (lines, fails_with),

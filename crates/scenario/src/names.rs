@@ -34,7 +34,7 @@ pub struct Inventory {
     pub nodes: BTreeSet<String>,
     /// Each StatefulSet, with the ordinals that its pods may have had.
     pub sets: BTreeMap<ObjectName, Range<u32>>,
-    /// Pods that exist, whether they have a set or not.
+    /// The existing pods, whether or not they belong to a StatefulSet.
     pub pods: BTreeSet<ObjectName>,
     /// Whether a step has added servers. Their numbers are higher than all others.
     pub has_new_servers: bool,
@@ -43,7 +43,7 @@ pub struct Inventory {
 }
 
 impl Inventory {
-    /// Checks the names in all steps, each after the changes of the steps before it. A step that may fail may name anything.
+    /// Checks the names in each step, taking the changes of earlier steps into account. Steps with `mayFail` are not checked.
     ///
     /// # Errors
     /// The first step with a name that does not exist.
@@ -165,7 +165,7 @@ impl Inventory {
 
     /// Adds the object of a manifest that is applied.
     pub fn note_manifest(&mut self, given: &Manifest) {
-        // An operator makes sets and pods that no manifest has.
+        // An operator may create StatefulSets and pods that appear in no manifest.
         self.is_open |= given.is_custom() || given.kind() == "Deployment";
         given.object().into_iter().for_each(|object| self.note_object(object));
     }
@@ -193,13 +193,13 @@ impl Inventory {
     }
 }
 
-/// The set that a pod would belong to by its name, and its ordinal.
+/// Splits a pod's name into the name of the StatefulSet that would own it, and its ordinal.
 pub fn set_of((namespace, pod): &ObjectName) -> Option<(ObjectName, u32)> {
     let (set, ordinal) = pod.rsplit_once('-')?;
     Some(((namespace.clone(), set.to_owned()), ordinal.parse().ok()?))
 }
 
-/// The servers and nodes that a command works on as processes.
+/// Returns the server and node processes that a command acts on.
 fn processes(command: &Action) -> Result<Vec<ProcessName>, Error> {
     if let Some(fault) = command.injection() {
         let selectors = fault.selectors("default")?;
@@ -215,7 +215,7 @@ fn processes(command: &Action) -> Result<Vec<ProcessName>, Error> {
     })
 }
 
-/// The objects that a command names, and that must exist for it.
+/// Returns the objects that a command names, and that must exist for it.
 pub fn objects(command: &Action) -> Vec<(Resource, ObjectName)> {
     let namespace = command.globals.namespace();
     if let Some(fault) = command.injection() {

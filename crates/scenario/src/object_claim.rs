@@ -48,7 +48,7 @@ impl ObjectClaim {
         self.min_creations.or(self.max_creations).is_some()
     }
 
-    /// What it expects, in words.
+    /// Describes the expectation in words.
     pub fn text(&self) -> String {
         let bounds = [("least", self.min_creations), ("most", self.max_creations)].into_iter();
         let creations = bounds.filter_map(|(word, bound)| Some(format!("is created at {word} {}", times(bound?))));

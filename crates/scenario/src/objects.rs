@@ -27,7 +27,7 @@ pub struct Objects {
 pub enum Kind {
     /// A kind that has a protobuf message, which is the form that `wait` sees.
     Typed(Resource),
-    /// Any other word. It is looked up in each snapshot, because its CRD may be created later.
+    /// Any other kind name. It is resolved in each snapshot, because its CRD may be created later.
     Named(String),
 }
 
@@ -63,12 +63,12 @@ impl Target {
         self.kind.resolve(snapshot)
     }
 
-    /// The uid of the object that has its name now.
+    /// Returns the UID of the object that has this target's name in `snapshot`.
     pub(crate) fn uid_in(&self, snapshot: &Snapshot) -> Option<u64> {
         snapshot.uid(self.kind_in(snapshot)?, &self.key)
     }
 
-    /// The object as `wait` sees it.
+    /// Returns the object as `wait` sees it.
     pub fn json(&self, snapshot: &Snapshot) -> Option<Value> {
         let kind = self.kind_in(snapshot)?;
         match self.kind {
@@ -124,17 +124,17 @@ impl Objects {
         }
     }
 
-    /// The first word that names no kind of the cluster.
+    /// Returns the first kind on the command line that the cluster does not know.
     pub fn unknown_kind(&self, snapshot: &Snapshot) -> Option<String> {
         self.kinds().into_iter().find(|kind| kind.resolve(snapshot).is_none()).map(ToString::to_string)
     }
 
-    /// The kinds that the command line names, except for those that the cluster lacks.
+    /// Returns the kinds that the command line names, except for those that the cluster lacks.
     pub fn known_kinds(&self, snapshot: &Snapshot) -> Vec<ObjectKind> {
         self.kinds().into_iter().filter_map(|kind| kind.resolve(snapshot)).collect()
     }
 
-    /// The present objects, and those that are named and do not exist.
+    /// Returns the matching objects, plus a target without a UID for each named object that does not exist.
     pub fn find(&self, snapshot: &Snapshot) -> Vec<Target> {
         let namespace =
             |kind: Option<ObjectKind>| kind.is_some_and(ObjectKind::is_namespaced).then_some(&*self.namespace);

@@ -32,13 +32,13 @@ pub struct Operator {
     pub account: String,
     /// The program and its arguments, if it runs on this machine and not in a pod.
     pub command: Option<Vec<String>>,
-    /// How long the operator counts as busy after a failed request. With `None`, a retry or [`BACKOFF_MS_DEFAULT`] ends that.
+    /// How long the operator counts as busy after a failed request. If `None`, it is busy until it retries or [`BACKOFF_MS_DEFAULT`] elapses.
     pub backoff_ms: Option<u64>,
     /// The operator counts as idle when it has changed nothing for this long.
     pub quiet_ms: Option<u64>,
     /// How long the operator may keep changing objects before the run gives up.
     pub within_ms: Option<u64>,
-    /// The writes that the operator also makes when idle. Those of Leases and Events are always ignored.
+    /// Writes to ignore, because the operator also makes them when idle. Writes to Leases and Events are always ignored.
     pub ignored: BTreeSet<RequestPattern>,
 }
 
@@ -61,7 +61,7 @@ impl FileOperator {
 }
 
 impl Operator {
-    /// Whether a request is a change that the operator would not make when idle.
+    /// Returns whether a request is a change that the operator would not make when idle.
     pub fn is_work(&self, request: &ApiRequest) -> bool {
         request.account == self.account
             && request.is_change

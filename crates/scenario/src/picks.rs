@@ -18,7 +18,7 @@ use crate::{At as _, Error};
 #[derive(Debug, Default)]
 pub struct Picks {
     selectors: Vec<(String, Selector)>,
-    /// The picks of pods, by name. A pick comes after those that its `except` names.
+    /// The pod picks with their names. Each is ordered after the picks listed in its `except`.
     pub pods: Vec<(String, PodPick)>,
 }
 
@@ -89,17 +89,17 @@ impl Picks {
         Ok(picks)
     }
 
-    /// Gives each pick of a primary or a replica its load.
+    /// Links each `primaryOf` or `replicaOf` pick to the load that it names.
     pub(crate) fn link(&mut self, loads: &[Load]) -> Result<(), Error> {
         self.pods.iter_mut().try_for_each(|(name, pick)| pick.link(loads).at(format_args!("pick: {name}")))
     }
 
-    /// The picks that are watched as roles. A load watches its primary itself.
+    /// Returns the picks that are watched as roles. Picks based on a load are excluded, because the load watches its own primary.
     pub fn roles(&self) -> impl Iterator<Item = &(String, PodPick)> {
         self.pods.iter().filter(|(_, pick)| pick.except.is_empty() && pick.role.is_none())
     }
 
-    /// Whether a text has any of these picks as a parameter.
+    /// Returns whether `text` refers to any pick as `{NAME}`.
     pub fn are_in(&self, text: &str) -> bool {
         self.names().any(|name| text.contains(&format!("{{{name}}}")))
     }
@@ -138,7 +138,7 @@ impl Picks {
     }
 }
 
-/// Puts each pick after those of its `except`.
+/// Sorts the picks so that each comes after the picks listed in its `except`.
 fn in_order(mut left: Vec<(String, PodPick)>) -> Result<Vec<(String, PodPick)>, Error> {
     for (name, pick) in &left {
         for excepted in &pick.except {

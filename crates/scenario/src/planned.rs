@@ -20,7 +20,7 @@ pub enum PlannedAction {
     Other(Vec<String>),
 }
 
-/// A duration as a scenario has it. It may be a parameter.
+/// A duration as written in a scenario. It may be a parameter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Time(pub(crate) Yaml);
 
@@ -29,7 +29,7 @@ impl Time {
         Self(duration::to_text(ms).into())
     }
 
-    /// The duration in milliseconds. `None` if it has a parameter.
+    /// Returns the duration in milliseconds, or `None` if it has a parameter.
     pub fn ms(&self) -> Option<u64> {
         duration::parse_ms(self.0.as_str()?).ok()
     }
@@ -55,7 +55,7 @@ pub(crate) struct Typed {
     pub(crate) step: Yaml,
     pub(crate) command: Yaml,
     pub(crate) action: PlannedAction,
-    /// Whether the value of a parameter would be split or unquoted in a line of text.
+    /// Whether the command must be written as a list, because a parameter's value would be split or unquoted in a single string.
     pub(crate) needs_list: bool,
 }
 
@@ -78,7 +78,7 @@ impl PlannedStep {
         Self::new(PlannedAction::Fault(Box::new(line.into())))
     }
 
-    /// A step from a command line, which is split at spaces.
+    /// Returns a step from a command line, which is split at spaces.
     pub fn command(line: &str) -> Self {
         Self::from_words(line.split(' '))
     }
@@ -87,7 +87,7 @@ impl PlannedStep {
         Self::new(PlannedAction::Other(words.into_iter().map(str::to_owned).collect()))
     }
 
-    /// A step that only marks a moment.
+    /// Returns a step that changes nothing and only marks a point in time.
     pub fn idle() -> Self {
         Self::command("get pods")
     }
@@ -127,7 +127,7 @@ impl PlannedStep {
         Self { at: Some(Time::from_ms(ms)), ..self }
     }
 
-    /// Turns an entry of `actions` into a step with a timeout. The step resolves again those of `picks` that it names.
+    /// Turns an entry of `actions` into a step with a timeout. Any of `picks` that the step refers to is resolved again when the step is due.
     pub fn for_episode(&self, picks: &[String], timeout_ms: u64) -> Self {
         let mut step = Self { name: None, ..self.clone() };
         let is_named = |pick: &&String| matches!(&self.action, PlannedAction::Other(words) if words.iter().any(|word| word.contains(&format!("{{{pick}}}"))));
@@ -161,7 +161,7 @@ impl PlannedStep {
         if let PlannedAction::Fault(line) = &mut self.action { Some(&mut line.injection) } else { None }
     }
 
-    /// Whether the command has this verb, also after `kubectl` or `helm`. It is false for a fault.
+    /// Returns whether the command has this verb, also after `kubectl` or `helm`. It is false for a fault.
     pub fn has_verb(&self, verb: &str) -> bool {
         matches!(&self.action, PlannedAction::Other(words) if has_verb(words, verb))
     }

@@ -15,7 +15,7 @@ pub struct PodPick {
     pub pods: Pods,
     /// A command line for a shell, or the words of a program.
     pub command: Option<Words>,
-    /// The pods in one of which the command runs. With `None`, it runs in each candidate.
+    /// If set, the command runs in one of these pods. If `None`, it runs in each candidate pod.
     pub askers: Option<Pods>,
     /// The names of other picks, whose pods this one must avoid.
     pub except: Vec<String>,
@@ -54,7 +54,7 @@ pub(crate) struct FilePodPick {
 }
 
 impl PodPick {
-    /// `fill` fills in the parameters of a text.
+    /// Validates the fields and builds the pick. `fill` substitutes parameters in a string.
     pub(crate) fn read(given: FilePodPick, fill: impl Fn(&str) -> String) -> Result<Self, Error> {
         let names_pods = !given.selector.is_empty() || given.namespace.is_some() || given.container.is_some();
         let role = match (given.primary_of, given.replica_of) {

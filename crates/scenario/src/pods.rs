@@ -9,7 +9,7 @@ use crate::Error;
 /// The placeholder for a picked pod until the pick is resolved.
 pub(crate) const UNKNOWN_POD: &str = "picked-pod";
 
-/// One container of each pod with some labels.
+/// The pods that match a label selector, and the container to use in each.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pods {
     pub namespace: String,

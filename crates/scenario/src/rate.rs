@@ -3,15 +3,15 @@
 use std::fmt;
 use std::str::FromStr;
 
-/// An unfixed program should pass all repetitions less than once in 20 times. This is half of that, because a few runs often
-/// overestimate a rare failure.
+/// The accepted probability that an unfixed program passes all repetitions. The goal is under 5%. This is half of that, because
+/// a few runs often overestimate the rate of a rare failure.
 const LUCK_MAX: f64 = 0.025;
 const TIMES_MAX: u32 = 50;
-/// A rate counts as measured after this many failures, or after the next constant's number of runs.
+/// A rate counts as measured after this many failures, or after `MEASURED_RUNS` runs.
 const MEASURED_FAILURES: u32 = 4;
 const MEASURED_RUNS: u32 = 20;
 
-/// How often a scenario has failed, of how many runs. At least one run has failed.
+/// The number of failed runs of a scenario, out of all its runs. At least one run has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rate {
     failed: u32,
@@ -25,7 +25,7 @@ impl Rate {
         (1..=runs).contains(&failed).then_some(Self { failed, runs })
     }
 
-    /// The rate after one more run.
+    /// Returns the rate after one more run.
     pub fn after(self, has_failed: bool) -> Self {
         Self { failed: self.failed + u32::from(has_failed), runs: self.runs + 1 }
     }
@@ -34,7 +34,7 @@ impl Rate {
         self.failed == self.runs
     }
 
-    /// Whether at least four runs of five fail.
+    /// Returns whether at least four runs of five fail.
     pub const fn is_high(self) -> bool {
         self.failed * 5 >= self.runs * 4
     }
@@ -43,14 +43,14 @@ impl Rate {
         self.has_never_passed() || self.failed >= MEASURED_FAILURES || self.runs >= MEASURED_RUNS
     }
 
-    /// The chance that an unfixed program passes this many runs in a row, by Laplace's rule of succession. The first failure is
+    /// Returns the chance that an unfixed program passes this many runs in a row, by Laplace's rule of succession. The first failure is
     /// left out, because the counting only began with it.
     fn luck(self, passes: u32) -> f64 {
         let [passed, runs] = [self.runs - self.failed, self.runs].map(f64::from);
         (1..=passes).map(f64::from).map(|next| (passed + next) / (runs + next)).product()
     }
 
-    /// How many passes in a row show that the failure is fixed.
+    /// Returns how many passes in a row show that the failure is fixed.
     pub fn times(self) -> u32 {
         if self.has_never_passed() {
             return 1;
@@ -58,7 +58,7 @@ impl Rate {
         (1..TIMES_MAX).find(|passes| self.luck(*passes) < LUCK_MAX).unwrap_or(TIMES_MAX)
     }
 
-    /// How often so many passes would happen by luck, such as `about once in 22 times`.
+    /// Describes how often `passes` consecutive passes would happen by luck, such as `about once in 22 times`.
     pub fn luck_in_words(self, passes: u32) -> String {
         match self.luck(passes).recip().round() {
             ..2.0 => "more often than not".to_owned(),
@@ -67,7 +67,7 @@ impl Rate {
         }
     }
 
-    /// The field `repeat` of a scenario with this rate.
+    /// Returns the field `repeat` of a scenario with this rate.
     pub fn to_repeat(self) -> serde_json::Value {
         serde_json::json!({"times": self.times(), "failed": self.to_string()})
     }
@@ -110,12 +110,12 @@ mod tests {
         }
     }
 
-    /// Each finding is measured as a search does it, and then its scenario runs with the same program.
+    /// Measures each finding's failure rate as a search would, then reruns its scenario against the unfixed program.
     #[test]
     fn unfixed_program_rarely_passes() {
         const FINDINGS: u32 = 20_000;
         let mut rng = fastrand::Rng::with_seed(1);
-        // A failure in six of seven runs may look certain, and then needs only one passing run.
+        // A scenario that fails six runs in seven may appear to fail always. One pass then counts as a fix, so its bound is higher.
         for (share, luck_max) in [(0.11, 0.05), (0.2, 0.05), (0.35, 0.05), (0.5, 0.05), (0.85, 0.07), (1.0, 0.0)] {
             let mut passes = 0;
             for _ in 0..FINDINGS {

@@ -69,9 +69,9 @@ pub struct Recipe {
     #[serde(default)]
     pub fails_with: Vec<u8>,
     pub run: Option<Words>,
-    /// A command that succeeds in the primary.
+    /// A command that succeeds when run in the primary pod.
     pub primary: Option<Words>,
-    /// Matches the output of the command `primary` in the primary.
+    /// A pattern for the output that the `primary` command prints in the primary pod.
     pub primary_prints: Option<Pattern>,
     /// A command that never ends. It keeps the pod of the application running, if the image has no shell.
     pub idle: Option<Words>,
@@ -144,7 +144,7 @@ impl Recipe {
         Ok(recipe)
     }
 
-    /// Whether the recipe writes to the address in `POD_IP`, so that it can also write to an entrance.
+    /// Returns whether the recipe writes to the address in `POD_IP`, so that it can also write to an entrance.
     pub fn takes_address(&self) -> bool {
         let texts = self.add.iter().chain(&self.run).flat_map(Words::texts);
         texts.chain(self.env.values().flatten()).any(|text| text.contains("POD_IP"))
@@ -169,7 +169,7 @@ impl Recipe {
                 return Err((field, format!("every user of the machine could read {password} in a list: {cure}")));
             }
         }
-        // The runtime finds the processes of a container by its own variables.
+        // `HOLDFAST_` names are reserved: the runtime uses those variables to find a container's processes.
         let is_invalid =
             |name: &&String| name.is_empty() || name.contains(['=', '*', '\0']) || name.starts_with("HOLDFAST_");
         match self.env.keys().find(is_invalid) {
@@ -181,7 +181,7 @@ impl Recipe {
     }
 }
 
-/// The position of a top-level field of a recipe, with its line number if it begins a line.
+/// Returns the position of a top-level field of a recipe, with its line number if it begins a line.
 fn place_of(field: &str, text: &str) -> String {
     let index = text.lines().position(|line| line.strip_prefix(field).is_some_and(|rest| rest.starts_with(':')));
     index.map_or_else(|| field.to_owned(), |index| format!("line {}: {field}", index + 1))
@@ -191,7 +191,7 @@ pub fn built_in(name: &Path) -> Option<&'static str> {
     BUILT_IN.iter().find(|(known, _)| name == Path::new(known)).map(|(_, text)| *text)
 }
 
-/// The fields of a load that names a recipe. Only a run reads the recipe, so a kept run can be judged without it.
+/// The fields of a load that uses a recipe. The recipe is read only at run time, so a saved run can be judged without the recipe.
 #[derive(Clone, Debug)]
 pub struct RecipeUse {
     /// The name or the path of the recipe, as written in the scenario.
@@ -216,7 +216,7 @@ impl RecipeUse {
         })
     }
 
-    /// Its name, with the text of a built-in one.
+    /// Returns the recipe's name and, for a built-in recipe, its text.
     pub(crate) fn describe(&self) -> Vec<(&'static str, String)> {
         let text = built_in(&self.path).map(|text| ("its commands", text.to_owned()));
         [("recipe", self.named.clone())].into_iter().chain(text).collect()

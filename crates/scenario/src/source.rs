@@ -21,7 +21,7 @@ use crate::{At as _, Error};
 pub(crate) const FILE_BYTES_MAX: u64 = 1024 * 1024;
 /// A longer value of a parameter is refused.
 const VALUE_BYTES_MAX: usize = 256;
-/// Each word of a command takes about 300 bytes of memory.
+/// The limit in MiB for an expanded scenario. It is low because each word of a command takes about 300 bytes of memory.
 const EXPANDED_MIB_MAX: usize = 4;
 /// The limit in MiB for an untrusted scenario after its expansion.
 const UNTRUSTED_MIB_MAX: usize = 2;
@@ -63,7 +63,7 @@ pub(crate) fn check_expansion(text: &str) -> Result<(), Error> {
     check_expanded(&settings::parse_as(text)?, &|_| VALUE_BYTES_MAX, UNTRUSTED_MIB_MAX)
 }
 
-/// `value_bytes` gives the length of a parameter's value.
+/// Fails if `file` could expand to more than `mib_max` MiB. `value_bytes` returns the length of a parameter's value.
 fn check_expanded(file: &Value, value_bytes: &dyn Fn(&str) -> usize, mib_max: usize) -> Result<(), Error> {
     if expanded_bytes(file, value_bytes) > mib_max << 20 {
         return Err(format!("its aliases and parameters can expand to more than {mib_max} MiB").into());
@@ -88,7 +88,7 @@ fn no_such_parameter(declared: &BTreeMap<String, String>) -> String {
     format!("the scenario has no such parameter: it has {}", if names.is_empty() { "none" } else { &names })
 }
 
-/// Fills in the parameters that are numbers where a field has `{NAME}` as its value, without quotes. YAML would read that as a map.
+/// Substitutes numeric parameters in fields whose value is an unquoted `{NAME}`, which YAML would otherwise parse as a map.
 ///
 /// This must happen before the text is parsed, so that the field gets the type of a number. Inside of a string, the result is
 /// the same as that of [`Values::fill`].
@@ -98,7 +98,7 @@ pub(crate) fn fill_numbers(source: &Source) -> Cow<'_, str> {
         with: BTreeMap<String, String>,
     }
     static FIELD: LazyLock<Regex> = LazyLock::new(|| Regex::new(r": +\{([\w-]+)\}").expect("invariant: it is valid"));
-    // If the file is invalid, the parser of the whole file says why.
+    // Ignore errors here: parsing the whole file reports them later.
     let declared = LazyCell::new(|| settings::parse_as::<Declared>(&source.text).unwrap_or_default().with);
     FIELD.replace_all(&source.text, |found: &Captures<'_>| {
         let value = source.with.get(&found[1]).or_else(|| declared.get(&found[1]));

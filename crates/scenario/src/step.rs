@@ -26,10 +26,10 @@ use crate::{At as _, Error};
 pub const SETUP: &str = "setup";
 pub const STEPS: &str = "steps";
 pub(crate) const ACTIONS: &str = "actions";
-/// How long a step waits for its `when`, unless it says otherwise.
+/// The default for `within`: how long a step waits for its `when`.
 const WITHIN_MS_DEFAULT: u64 = 30_000;
 
-/// A command line, and when it begins: after the step before it has ended, and all of its own conditions are true.
+/// A command line and its start conditions. A step starts once the previous step has ended and all of its own conditions are true.
 #[derive(Debug)]
 pub struct Step {
     /// Its position in the file.
@@ -76,7 +76,7 @@ impl Step {
         self.when.iter().filter_map(When::event)
     }
 
-    /// The pods that the events in its `when` name.
+    /// Returns the pods that the events in its `when` name.
     pub fn pods_of_events(&self) -> impl Iterator<Item = ObjectName> {
         self.events().filter_map(Event::pods).filter_map(|pods| Some((pods.namespace.clone(), pods.name.clone()?)))
     }
@@ -102,24 +102,24 @@ impl Step {
         Ok(Self { when, ..self.refill(picked)? })
     }
 
-    /// The command line as it would be typed into a shell.
+    /// Returns the command line as it would be typed into a shell.
     pub fn text(&self) -> String {
         self.words.iter().map(|word| shell_word(Path::new(word))).collect::<Vec<_>>().join(" ")
     }
 
-    /// Whether the command has this verb, also after `kubectl`, `helm` or flags.
+    /// Returns whether the command has this verb, also after `kubectl`, `helm` or flags.
     pub fn has_verb(&self, verb: &str) -> bool {
         has_verb(&self.words, verb)
     }
 
-    /// Whether one of its words names the kind Secret.
+    /// Returns whether one of its words names the kind Secret.
     pub fn names_secret(&self) -> bool {
         self.words
             .iter()
             .any(|word| Resource::of_word(word.split('/').next().unwrap_or_default()) == Some(Resource::Secret))
     }
 
-    /// The seed for the selectors of a step in one of its repetitions.
+    /// Returns the seed for the selectors of a step in one of its repetitions.
     pub const fn seed(index: usize, round: u32, seed: u64) -> u64 {
         seed.wrapping_mul(1_000_003).wrapping_add(index as u64 * 100_003 + round as u64 * 11)
     }
@@ -140,7 +140,7 @@ pub struct Place {
 }
 
 impl Place {
-    /// The name under which the launcher records the faults of this step.
+    /// Returns the caller name under which the launcher records this step's faults.
     pub fn as_caller(self, source: &Source) -> String {
         format!("{}, line {}", source.name(), self.line)
     }
@@ -201,7 +201,7 @@ pub(crate) fn read_steps(
     Ok(read)
 }
 
-/// Whether a parameter has set the length or the amount of a fault to zero. A sweep uses that for its runs without the fault.
+/// Returns whether a parameter has set the length or the amount of a fault to zero. A sweep uses that for its runs without the fault.
 fn has_zero_fault(words: &[String], typed: &[String]) -> bool {
     let is_typed = |word: &str| typed.iter().flat_map(|text| text.split([' ', '='])).any(|own| own == word);
     let is_zero = |word: &str| {

@@ -23,7 +23,7 @@ pub struct Obstacle {
     pub reason: Option<&'static str>,
 }
 
-/// A condition, once its step has begun.
+/// The state of a condition that a step is waiting for.
 #[derive(Debug)]
 pub struct Waiting<'a> {
     condition: &'a Condition,

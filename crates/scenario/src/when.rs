@@ -10,7 +10,7 @@ use crate::Error;
 
 pub const SETTLES: &str = "settles";
 pub const WRITES: &str = "writes";
-/// The parameter with the name of the pod of a step's event.
+/// The parameter that holds the name of the pod in which a step's event occurred.
 pub const EVENT_POD: &str = "event-pod";
 pub(crate) const EVENT_POD_IN_BRACES: &str = "{event-pod}";
 
@@ -26,20 +26,20 @@ pub enum Trigger {
     Event(Event),
     /// The faults with `--for` have ended, the pods are back, and writes succeed.
     Recovery,
-    /// All that `setup` has installed so far is settled.
+    /// Everything that `setup` has installed so far has settled.
     Settled,
     /// The next write of a load with a model is acknowledged.
     Write,
 }
 
-/// Something that a step can wait for. It counts if it happens after the start of the previous step.
+/// An event that a step can wait for. Only events after the start of the previous step count.
 #[derive(Debug)]
 pub enum Event {
     /// A container prints a line.
     Logs(EventPods, Regex),
     /// A container starts.
     Starts(EventPods),
-    /// Another pod gets the role of the pick or the load with this name.
+    /// The role tracked by the named pick or load moves to another pod.
     Moves(String),
 }
 

@@ -20,7 +20,8 @@ impl Words {
         }
     }
 
-    /// The arguments of a command. A text is a line for `sh`, which needs the variables in its environment. In a list, each `$(NAME)` is replaced.
+    /// Returns the command's arguments. A string is run with `sh -c`, so the caller must put the variables in the environment.
+    /// In a list, each `$(NAME)` is substituted.
     pub fn argv(&self, variables: &[(&str, String)]) -> Vec<String> {
         match self {
             Self::Text(line) => vec!["sh".to_owned(), "-c".to_owned(), line.clone()],
@@ -43,7 +44,7 @@ pub fn expand(word: &str, variables: &[(&str, String)]) -> String {
     expanded
 }
 
-/// An untagged enum would take the item `0644` for a number, and lose its spelling.
+/// Implemented manually, because an untagged enum would parse the item `0644` as a number and lose its spelling.
 impl<'de> Deserialize<'de> for Words {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(WordsVisitor)

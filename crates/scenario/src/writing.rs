@@ -14,7 +14,7 @@ use timeline::source::Source;
 use super::planned::{PlannedAction, PlannedStep, Time};
 use super::yaml::{Fields, Yaml, is_plain};
 
-/// The order of the fields that scenarios have. Others follow by name.
+/// The order in which fields are written. Unlisted fields follow in alphabetical order.
 const ORDER: [&str; 38] = [
     "apiVersion",
     "kind",
@@ -56,7 +56,7 @@ const ORDER: [&str; 38] = [
     "object",
 ];
 
-/// The text of a scenario, below a comment with these lines.
+/// Serializes a scenario, with the lines of `comment` as a header comment.
 pub fn to_text(comment: &[String], scenario: &Fields) -> String {
     let mut text: String = comment.iter().map(|line| format!("# {}\n", line.replace(char::is_control, " "))).collect();
     for (field, value) in ordered(scenario) {
@@ -71,24 +71,24 @@ pub fn to_text(comment: &[String], scenario: &Fields) -> String {
     text
 }
 
-/// An item of a list at the top of a scenario.
+/// Serializes one item of a top-level list as a line.
 pub fn item_line(item: &Yaml) -> String {
     format!("- {}\n", flow(item))
 }
 
-/// The text of a new scenario with these steps, and with the fields of `others`.
+/// Returns the text of a new scenario with these steps, and with the fields of `others`.
 pub fn new_scenario(comment: &[String], others: Value, planned: &[PlannedStep]) -> String {
     let mut fields = Yaml::from(others).into_fields();
     fields.insert("steps".to_owned(), steps(planned));
     to_text(comment, &fields)
 }
 
-/// The value of the field `steps`.
+/// Returns the value of the field `steps`.
 pub fn steps(planned: &[PlannedStep]) -> Yaml {
     Yaml::List(planned.iter().map(step).collect())
 }
 
-/// One step as a document of its own.
+/// Returns one step as a document of its own.
 pub(crate) fn step_text(planned: &PlannedStep) -> String {
     flow(&step(planned))
 }
@@ -102,7 +102,7 @@ fn step(step: &PlannedStep) -> Yaml {
     Yaml::Map(checks)
 }
 
-/// A command keeps its text until it is changed.
+/// Serializes a step's command. An unchanged command keeps the text that the user typed.
 fn command(step: &PlannedStep) -> Yaml {
     let words = match &step.action {
         PlannedAction::Fault(line) => line.to_words(),
@@ -115,7 +115,7 @@ fn command(step: &PlannedStep) -> Yaml {
     }
 }
 
-/// The braces of parameters need no quotes.
+/// Quotes a word for the shell if needed. The braces of parameters do not require quoting.
 fn quoted(word: String) -> String {
     let without_braces = word.replace(['{', '}'], "");
     if shell_word(Path::new(&without_braces)) == without_braces { word } else { shell_word(Path::new(&word)) }

@@ -22,8 +22,8 @@ pub enum Yaml {
 }
 
 impl Yaml {
-    /// Parses a scenario, or a part of one. It does not limit YAML aliases, so the parser of scenarios must have accepted the
-    /// text.
+    /// Parses a scenario, or a part of one. Alias expansion is not limited here, so call this only on text that the scenario
+    /// parser has accepted.
     pub fn parse(text: &str) -> Result<Self, Error> {
         let mut anchors = BTreeMap::<usize, Self>::new();
         // The lists and maps that have begun, each with its anchor and its values so far.
@@ -90,7 +90,7 @@ impl Yaml {
         Ok(Self::Map(fields))
     }
 
-    /// The text of a scalar.
+    /// Returns the text of a scalar.
     pub fn as_str(&self) -> Option<&str> {
         match self {
             Self::Bare(text) | Self::Text(text) => Some(text),
@@ -102,17 +102,17 @@ impl Yaml {
         matches!(self, Self::Bare(text) if text == "~" || text.eq_ignore_ascii_case("null"))
     }
 
-    /// Whether it is a map with a value in this field.
+    /// Returns whether this is a map in which `field` is not null.
     pub fn has(&self, field: &str) -> bool {
         matches!(self, Self::Map(fields) if fields.get(field).is_some_and(|value| !value.is_null()))
     }
 
-    /// The items of a list. Empty for any other value.
+    /// Returns the items of a list. Empty for any other value.
     pub fn items(&self) -> &[Self] {
         if let Self::List(items) = self { items } else { &[] }
     }
 
-    /// The fields of a map. Empty for any other value.
+    /// Returns the fields of a map. Empty for any other value.
     pub fn into_fields(self) -> Fields {
         if let Self::Map(fields) = self { fields } else { Fields::new() }
     }
@@ -151,7 +151,7 @@ impl From<Value> for Yaml {
     }
 }
 
-/// Whether YAML reads this text without quotes as the same text.
+/// Returns whether YAML reads this text without quotes as the same text.
 pub(crate) fn is_plain(text: &str) -> bool {
     text.chars().all(|char| char.is_ascii_alphanumeric() || " -_/=.<>%+".contains(char))
         && text.starts_with(|char: char| char.is_ascii_alphanumeric())
@@ -165,11 +165,11 @@ fn is_read_as_text(text: &str) -> bool {
         && api::manifest::settings::parse_as_kubectl(&list).is_ok_and(is_same)
 }
 
-/// The comments in a part of a file, each on a line of its own.
+/// Returns the comments in a part of a file, each on a line of its own.
 pub(crate) fn comment_lines(text: &str, indent: &str) -> String {
     let line = |(event, _)| {
         if let Event::Comment { value: comment, .. } = event { Some(format!("{indent}#{comment}\n")) } else { None }
     };
-    // The part may end early, at an alias without its anchor.
+    // Parsing may stop early, at an alias whose anchor is outside of `text`.
     Parser::new_from_str(text).map_while(Result::ok).filter_map(line).collect()
 }

@@ -30,7 +30,7 @@ pub(super) fn tables(all: &[Evidence]) -> String {
             "<p>Acknowledged writes of {load}: {before} before the faults, {during} during them, {after} after them.</p>{pods}"
         )
     };
-    // All loads have had the same faults.
+    // The faults are the same for every load, so take them from the first.
     let faults = all.first().map(|first| &first.faults).filter(|faults| !faults.is_empty());
     all.iter()
         .map(of_load)

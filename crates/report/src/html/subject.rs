@@ -4,7 +4,7 @@ use super::{code, escape, limited, prose, table};
 use crate::config_maps::ConfigMap;
 use crate::subject::{Container, Load, Manifest, Pick, Subject};
 
-/// A longer command is folded.
+/// A command with more lines than this is shown collapsed.
 const LINES_SHOWN_MAX: usize = 12;
 
 fn block(title: &str, text: &str) -> String {

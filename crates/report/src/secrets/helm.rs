@@ -14,14 +14,14 @@ use super::passwords::{
 use super::values::{flags, value_of_step};
 
 const PASSWORDS_KEY: &str = "helm-values";
-/// A chart value that is part of a Secret has this key, followed by its path.
+/// The key prefix for a chart value that ended up in a Secret. The value's path follows the prefix.
 pub const PART_PREFIX: &str = "helm-values.";
 /// Secrets with this in their names hold a whole Helm release, compressed.
 const RELEASE: &str = "sh.helm.release.";
-/// A shorter value counts as a part of a Secret only if it is a whole word there.
+/// A chart value shorter than this matches a Secret only if it occurs in the Secret as a whole word.
 const DISTINCT_BYTES_MIN: usize = 8;
 
-/// The path and the value of each setting in the flags of a step and in the files that they name.
+/// Returns the path and the value of each setting in the flags of a step and in the files that they name.
 pub fn settings(step: &Step, timeline: &Timeline) -> Vec<(String, String)> {
     if step.words[0] != "helm" {
         return Vec::new();
@@ -45,14 +45,15 @@ pub fn settings(step: &Step, timeline: &Timeline) -> Vec<(String, String)> {
     settings
 }
 
-/// The passwords among the values of a Helm step. If the step has failed, no Secret has them.
+/// Returns the passwords among a Helm step's values. They are read from the step, because a failed step stores them in no Secret.
 pub(super) fn passwords(step: &Step, timeline: &Timeline) -> Vec<SecretValue> {
     let found = settings(step, timeline).into_iter().flat_map(|(path, value)| passwords_in_setting(&path, &value));
     found.map(|password| value_of_step(step, PASSWORDS_KEY, &password)).collect()
 }
 
-/// The passwords in the values files of a local chart, since overridden or unused values reach no Secret. A plain word that also
-/// occurs elsewhere is skipped: replacing `postgres` would rename an image.
+/// Returns the passwords in a local chart's values files, because overridden or unused values never reach a Secret.
+///
+/// Skips a plain word that also occurs elsewhere: replacing `postgres` would rename an image.
 pub(super) fn passwords_in_chart(step: &Step, timeline: &Timeline) -> Vec<SecretValue> {
     if step.words[0] != "helm" {
         return Vec::new();
@@ -81,13 +82,13 @@ fn is_values_file(path: &Path) -> bool {
         && !path.iter().any(|name| name == "templates" || name == "crds")
 }
 
-/// Whether a text could be a number, or a name such as `redis-password` or `DB_PASSWORD`.
+/// Returns whether a text could be a number, or a name such as `redis-password` or `DB_PASSWORD`.
 pub(super) fn is_plain_word(text: &str) -> bool {
     let letters = || text.chars().filter(|one| !"-_.".contains(*one));
     letters().all(char::is_lowercase) || letters().all(char::is_uppercase) || letters().all(char::is_numeric)
 }
 
-/// The chart values that a template has put into a Secret. Of the chart's defaults, only credentials count.
+/// Returns the chart values that a template put into a Secret. The chart's default values are included only if they are credentials.
 pub(super) fn parts_of_secrets(step: &Step, timeline: &Timeline, secrets: &BTreeSet<SecretValue>) -> Vec<SecretValue> {
     if step.words[0] != "helm" {
         return Vec::new();
@@ -110,7 +111,7 @@ pub(super) fn parts_of_secrets(step: &Step, timeline: &Timeline, secrets: &BTree
     parts.map(|(path, value)| value_of_step(step, &format!("{PART_PREFIX}{path}"), &value)).collect()
 }
 
-/// The strings and numbers of a values file.
+/// Returns the strings and numbers of a values file.
 pub fn strings_in(text: &str) -> impl Iterator<Item = String> {
     parse_file(text).into_iter().map(|(_, value)| value)
 }

@@ -5,8 +5,8 @@ use crate::html::escape;
 const ENTITIES: [(&str, &str); 6] =
     [("&lt;", "<"), ("&gt;", ">"), ("&quot;", "\""), ("&#x27;", "'"), ("&nbsp;", "\u{a0}"), ("&amp;", "&")];
 
-/// Changes the texts, titles and links of a report. Each text of a user is escaped there, so every angle bracket and single quote
-/// belongs to the markup.
+/// Applies `change` to the text, titles and links of an HTML report. All user text in the report is escaped, so every angle
+/// bracket and single quote belongs to the markup.
 pub(crate) fn change_html(page: &str, change: &dyn Fn(&str) -> String) -> String {
     let escaped = |html: &str| {
         let text = ENTITIES.iter().fold(html.to_owned(), |text, (entity, plain)| text.replace(entity, plain));
@@ -29,7 +29,7 @@ pub(crate) fn change_html(page: &str, change: &dyn Fn(&str) -> String) -> String
     changed
 }
 
-/// Changes only the strings that are values, so that the names of fields, the times and the counts stay true.
+/// Applies `change` only to JSON string values, leaving field names, times and counts intact.
 pub(crate) fn change_json(mut json: &str, change: &dyn Fn(&str) -> String) -> String {
     let mut changed = String::new();
     while let Some(start) = json.find('"') {

@@ -13,25 +13,25 @@ use super::passwords::{is_password_name, leaves};
 /// A key with one of these endings, in any case, holds a name. Any other key may hold a password.
 const NAME_ENDINGS: [&str; 10] =
     ["user", "name", "port", "database", "db", "schema", "host", "namespace", "type", "provider"];
-/// Users that everybody would guess.
+/// Well-known user names, which need no redaction.
 const USUAL_NAMES: [&str; 5] = ["admin", "root", "user", "guest", "postgres"];
 const CREDENTIAL_WORDS: [&str; 9] = ["pass", "pwd", "token", "secret", "key", "credential", "salt", "cookie", "licen"];
 
-/// Whether a key, or the last name of a path, says that its value is a credential.
+/// Returns whether a key, or the last name of a path, says that its value is a credential.
 pub(super) fn is_credential_key(key: &str) -> bool {
     let name = key.rsplit('.').next().unwrap_or(key).to_ascii_lowercase();
-    // The names of these programs contain `key`, which means no credential there.
+    // These product names contain `key` but do not indicate a credential.
     let name = ["valkey", "keydb", "keycloak"].iter().fold(name, |name, program| name.replace(program, ""));
     is_password_name(&name) || CREDENTIAL_WORDS.iter().any(|word| name.contains(word))
 }
 
-/// Whether a value is a word under a key such as `username`.
+/// Returns whether a value is a word under a key such as `username`.
 pub(super) fn is_name(value: &SecretValue) -> bool {
     let key = value.key.to_ascii_lowercase();
     as_word(value).is_some() && NAME_ENDINGS.iter().any(|ending| key.ends_with(ending))
 }
 
-/// The text of a value that is one word, unless its key is that of a credential.
+/// Returns the value as text if it is a single word and its key does not indicate a credential.
 fn as_word(value: &SecretValue) -> Option<&str> {
     let text = str::from_utf8(&value.bytes).unwrap_or_default().trim();
     let is_word = !text.is_empty() && text.chars().all(|one| one.is_alphanumeric() || "._-@".contains(one));
@@ -52,7 +52,7 @@ impl<'a> OpenTexts<'a> {
         Self { timeline, scenario, manifests: OnceCell::new(), commands: OnceCell::new(), names: OnceCell::new() }
     }
 
-    /// Whether a value is a name that also appears outside of Secrets.
+    /// Returns whether a value is a name that also appears outside of Secrets.
     pub(super) fn have_name(&self, value: &SecretValue) -> bool {
         let Some(text) = as_word(value) else { return false };
         let is_in_manifests = || self.manifests.get_or_init(|| self.gather_manifests()).contains(text);
@@ -64,7 +64,7 @@ impl<'a> OpenTexts<'a> {
         value.key.starts_with(PART_PREFIX) && is_in_manifests()
     }
 
-    /// Whether a word occurs in the name of an object, an image or a field. Replacing it would rename those, too.
+    /// Returns whether a word occurs in the name of an object, an image or a field. Replacing it would rename those, too.
     pub(super) fn have_in_names(&self, word: &str) -> bool {
         let names = || {
             let is_name = |path: &str| [".name", ".image", ".mountPath"].iter().any(|end| path.ends_with(end));
@@ -76,7 +76,7 @@ impl<'a> OpenTexts<'a> {
         self.names.get_or_init(names).contains(word)
     }
 
-    /// The applied manifests, and the workloads and services that a chart or an operator has made.
+    /// Returns the applied manifests, and the workloads and services that a chart or an operator has made.
     fn objects(&self) -> Vec<Value> {
         let mut objects: Vec<Value> =
             self.timeline.inputs.manifests.iter().chain(&self.scenario.apply).cloned().collect();
@@ -97,7 +97,7 @@ impl<'a> OpenTexts<'a> {
         texts.chain(["default".to_owned()]).collect::<Vec<_>>().join("\n")
     }
 
-    /// The loads and the picks, the steps that make no Secret, and the values for charts.
+    /// Returns the text of the scenario's `about`, `load`, `pick` and `expect`, its chart values, and the steps that name no Secret.
     fn gather_commands(&self) -> String {
         let file = api::manifest::parse_value("", &self.timeline.source.text).unwrap_or_default();
         let fields = ["about", "load", "pick", "expect"].into_iter().flat_map(|field| leaves("", &file[field]));

@@ -3,13 +3,13 @@
 use super::passwords::is_searchable;
 
 const SCHEMES: [&str; 3] = ["http://", "https://", "oci://"];
-/// These parameters choose a file. Any other may be a token or a signature.
+/// Query parameters that only select a file. Any other parameter may be a token or a signature.
 const HARMLESS_PARAMETERS: [&str; 12] =
     ["ref", "at", "branch", "tag", "version", "api-version", "path", "raw", "inline", "download", "format", "timeout"];
 /// A user name of this length is a token, even if the URL also has a password.
 const TOKEN_CHARS_MIN: usize = 16;
 
-/// The tokens in the user part and the query of each URL in a comma-separated list.
+/// Returns the tokens in the user part and the query of each URL in a comma-separated list.
 pub(super) fn tokens_in_urls(list: &str) -> Vec<&str> {
     let mut found = Vec::new();
     for url in list.split(',').filter_map(|url| SCHEMES.iter().find_map(|scheme| url.strip_prefix(scheme))) {
@@ -25,7 +25,7 @@ pub(super) fn tokens_in_urls(list: &str) -> Vec<&str> {
                 Some((name, _)) if HARMLESS_PARAMETERS.contains(&name) => {}
                 Some((name, value)) if is_credential(name) => found.push(value),
                 None if HARMLESS_PARAMETERS.contains(&parameter) => {}
-                // The value alone could be any word of the scenario.
+                // Keep the whole parameter, because its value alone could match an ordinary word in the scenario.
                 Some(_) | None => found.push(parameter),
             }
         }

@@ -26,7 +26,7 @@ const LITERAL: &str = "--from-literal";
 /// The key under which `--public` names the passwords of configuration files.
 const CONFIG_KEY: &str = "config-files";
 
-/// The values of all Secrets that a run has seen or was to make, and the passwords in its steps.
+/// The values of all Secrets that a run saw or was meant to create, and the passwords in its steps.
 #[derive(Debug)]
 pub struct RunSecrets {
     pub hidden: BTreeSet<SecretValue>,
@@ -43,7 +43,7 @@ impl RunSecrets {
         let manifests: Vec<&Value> = timeline.inputs.manifests.iter().chain(&scenario.apply).chain(&in_files).collect();
         let mut stored = values_in_log(timeline);
         stored.extend(timeline.inputs.earlier_secrets.iter().cloned());
-        // A template may be valid YAML. Its expressions must stay.
+        // A template may parse as valid YAML. Its `{{…}}` expressions are not secrets and must not be redacted.
         let is_expression = |value: &SecretValue| value.bytes.starts_with(b"{{") && value.bytes.ends_with(b"}}");
         stored.extend(manifests.iter().copied().flat_map(values_in_manifest).filter(|value| !is_expression(value)));
 
@@ -60,7 +60,7 @@ impl RunSecrets {
 
         let open = OpenTexts::new(timeline, scenario);
         let mut of_files = secrets_in_files(timeline, &manifests, &open);
-        // So that a single `--public` key is enough for a file that is in a Secret.
+        // Drop private keys that a Secret already contains, so that a single `--public` key is enough for such a file.
         of_files.retain(|found| {
             let line = String::from_utf8_lossy(&found.bytes);
             let has_it = |value: &SecretValue| {
@@ -95,25 +95,26 @@ fn passwords_within(value: &SecretValue) -> Vec<SecretValue> {
     passwords.map(|text| SecretValue { bytes: text.into(), ..value.clone() }).collect()
 }
 
-/// The values and the passwords within them that must be hidden while a run goes on. Only its end shows which are harmless names.
+/// Returns the values, and the passwords inside them, to redact during a run. Names are left out, because it is not known
+/// until the run ends which of them are harmless.
 pub fn credentials_among(values: Vec<SecretValue>) -> Vec<SecretValue> {
     let passwords: Vec<_> = values.iter().flat_map(passwords_within).collect();
     values.into_iter().filter(|value| !is_name(value)).chain(passwords).collect()
 }
 
-/// The passwords and tokens in the command line of Holdfast itself.
+/// Returns the passwords and tokens in the command line of Holdfast itself.
 pub fn passwords_in_arguments(words: &[String]) -> Vec<SecretValue> {
     let tokens = words.iter().flat_map(|word| tokens_in_urls(without_flag(word))).map(str::to_owned);
     let value = |text: String| SecretValue { secret: String::new(), key: "argument".to_owned(), bytes: text.into() };
     passwords_in_command(words).into_iter().chain(tokens).map(value).collect()
 }
 
-/// The value of `--flag=value`, or else the word itself.
+/// Returns the value of `--flag=value`, or else the word itself.
 fn without_flag(word: &str) -> &str {
     word.split_once('=').filter(|(flag, _)| flag.starts_with('-')).map_or(word, |(_, given)| given)
 }
 
-/// The private keys and the passwords of configuration files: in the files of a scenario, in their strings, and in ConfigMaps.
+/// Returns the private keys and the passwords of configuration files: in the files of a scenario, in their strings, and in ConfigMaps.
 fn secrets_in_files(timeline: &Timeline, documents: &[&Value], open: &OpenTexts<'_>) -> Vec<SecretValue> {
     let mut values = Vec::new();
     let mut search = |name: &str, text: &str| {
@@ -142,7 +143,7 @@ fn secrets_in_files(timeline: &Timeline, documents: &[&Value], open: &OpenTexts<
     values
 }
 
-/// The passwords of containers, and those in the commands of loads. A plain word that is also a name is skipped: replacing
+/// Returns the passwords of containers, and those in the commands of loads. A plain word that is also a name is skipped: replacing
 /// `postgres` would rename an image.
 fn passwords_of_programs(
     timeline: &Timeline,
@@ -167,7 +168,7 @@ fn passwords_of_programs(
     values
 }
 
-/// Each word that may be a flag, with the value that it would have.
+/// Returns every possible (flag, value) pair: each two adjacent words, and each word split at its first `=`.
 pub(super) fn flags(words: &[String]) -> impl Iterator<Item = (&str, &str)> {
     let apart = words.windows(2).map(|pair| (pair[0].as_str(), pair[1].as_str()));
     apart.chain(words.iter().filter_map(|word| word.split_once('=')))
@@ -177,7 +178,7 @@ pub(super) fn value_of_step(step: &Step, key: &str, text: &str) -> SecretValue {
     SecretValue { secret: format!("of line {}", step.place.line), key: key.to_owned(), bytes: text.into() }
 }
 
-/// The values of each version of each Secret.
+/// Returns the values of each version of each Secret.
 pub fn values_in_log(timeline: &Timeline) -> BTreeSet<SecretValue> {
     let mut values = BTreeSet::new();
     for ConfigVersion { key: secret, secret_type, data, binary_data } in
@@ -190,7 +191,7 @@ pub fn values_in_log(timeline: &Timeline) -> BTreeSet<SecretValue> {
     values
 }
 
-/// The values of all Secrets, and those passwords of containers that are not plain words. A plain word may also be a name.
+/// Returns the values of all Secrets, and those passwords of containers that are not plain words. A plain word may also be a name.
 pub fn values_in_objects(objects: &Snapshot) -> Vec<SecretValue> {
     let mut values = containers::passwords_in_objects(objects);
     values.retain(|value| !helm::is_plain_word(&String::from_utf8_lossy(&value.bytes)));
@@ -201,12 +202,12 @@ pub fn values_in_objects(objects: &Snapshot) -> Vec<SecretValue> {
     values
 }
 
-/// The Secret with the token of a service account also has the name of its namespace, which is no secret.
+/// Returns whether this is the `namespace` key of a service account token Secret, whose value is not secret.
 fn is_namespace(secret_type: &str, key: &str) -> bool {
     (secret_type, key) == ("kubernetes.io/service-account-token", "namespace")
 }
 
-/// The values of all Secrets within a document, at any depth.
+/// Returns the values of all Secrets within a document, at any depth.
 pub fn values_in_manifest(document: &Value) -> Vec<SecretValue> {
     match document {
         Value::Object(_) if document["kind"] == "Secret" => {
@@ -238,7 +239,7 @@ fn values_in_data(secret: &str, object: &Value) -> Vec<SecretValue> {
     values
 }
 
-/// The values that a step gives to a Secret. If it has failed or never ran, the log does not have them.
+/// Returns the values that a step passes to a Secret. They are missing from the log if the step failed or never ran.
 fn values_in_step(step: &Step, timeline: &Timeline) -> Vec<SecretValue> {
     if !step.names_secret() {
         return Vec::new();
@@ -273,7 +274,7 @@ fn values_in_step(step: &Step, timeline: &Timeline) -> Vec<SecretValue> {
     values
 }
 
-/// The values in a merge patch or a JSON patch of a Secret.
+/// Returns the values in a merge patch or a JSON patch of a Secret.
 fn values_in_patch(secret: &str, text: &str) -> Vec<SecretValue> {
     let as_merge_patch = |operation: &Value| {
         let path = operation["path"].as_str().unwrap_or_default().trim_start_matches('/');
@@ -291,7 +292,7 @@ fn variables_in(text: &str) -> impl Iterator<Item = (&str, &str)> {
     text.lines().filter_map(|line| line.split_once('='))
 }
 
-/// The values that the kustomizations of a directory give to Secrets. If they were not applied, the log does not have them.
+/// Returns the Secret values in a directory's kustomizations. They are missing from the log if the kustomization was never applied.
 fn values_of_generators(files: &NamedFiles) -> Vec<SecretValue> {
     let mut values = Vec::new();
     for (path, text) in &files.texts {
@@ -319,7 +320,7 @@ fn values_of_generators(files: &NamedFiles) -> Vec<SecretValue> {
     values
 }
 
-/// The name of the flag and its value, if this word of a step is the value of a flag such as `--docker-password`.
+/// Returns the name of the flag and its value, if this word of a step is the value of a flag such as `--docker-password`.
 fn password_of_flag(step: &Step, index: usize) -> Option<(&str, &str)> {
     let (before, word) = (&step.words[..index], step.words[index].as_str());
     let is_login = step.words.iter().take(3).eq(["helm", "registry", "login"].iter());
@@ -328,12 +329,12 @@ fn password_of_flag(step: &Step, index: usize) -> Option<(&str, &str)> {
     };
     let (flag, value) =
         [before.last().map(|flag| (flag.as_str(), word)), word.split_once('=')].into_iter().flatten().find(is_flag)?;
-    // In the command of a container, such a flag may be a switch.
+    // After `--`, the flag belongs to the container's command, where it may be a boolean flag without a value.
     let is_doubtful = before.iter().any(|word| word == "--") && (value.starts_with('-') || is_placeholder(value));
     (!is_doubtful && !value.is_empty()).then(|| (flag.trim_start_matches('-'), value))
 }
 
-/// The passwords of flags, of variables such as `--env=DB_PASSWORD=…`, and of URLs.
+/// Returns the passwords of flags, of variables such as `--env=DB_PASSWORD=…`, and of URLs.
 fn passwords_in_flags(step: &Step) -> Vec<SecretValue> {
     let of_flags = (0..step.words.len()).filter_map(|index| password_of_flag(step, index));
     let mut values: Vec<_> = of_flags.map(|(flag, password)| value_of_step(step, flag, password)).collect();
@@ -353,7 +354,7 @@ fn passwords_in_flags(step: &Step) -> Vec<SecretValue> {
     values
 }
 
-/// The passwords in the command that a step runs in a container. A plain word that the manifests also have is skipped: replacing
+/// Returns the passwords in the command that a step runs in a container. A plain word that the manifests also have is skipped: replacing
 /// `postgres` would rename an image.
 fn passwords_for_container(step: &Step, manifests: &[&Value]) -> Vec<SecretValue> {
     let Some(start) = step.words.iter().position(|word| word == "--") else { return Vec::new() };
@@ -364,8 +365,7 @@ fn passwords_for_container(step: &Step, manifests: &[&Value]) -> Vec<SecretValue
     found.iter().filter(|word| !is_open(word)).map(|password| value_of_step(step, COMMAND_KEY, password)).collect()
 }
 
-/// The Redis passwords in ConfigMaps. Others are not searched for, because the word after `password` in a script could be any
-/// word.
+/// Returns the Redis passwords in ConfigMaps. Other passwords are not detected, because in a script any word may follow `password`.
 fn passwords_in_config_maps(timeline: &Timeline, manifests: &[&Value]) -> Vec<SecretValue> {
     let mut values = Vec::new();
     let mut add = |map: &str, key: &str, text: &str| {
@@ -391,9 +391,9 @@ fn passwords_in_config_maps(timeline: &Timeline, manifests: &[&Value]) -> Vec<Se
     values
 }
 
-/// The values of all ConfigMaps, and those that steps assign to a ConfigMap or a Secret.
+/// Returns the values of all ConfigMaps, and those that steps assign to a ConfigMap or a Secret.
 pub fn config_values(timeline: &Timeline, scenario: &Scenario) -> Vec<Vec<u8>> {
-    // The maps of the built-in load have only its counters.
+    // The ConfigMaps of the built-in load contain only counters.
     let is_of_load = |map: &ConfigVersion| {
         map.key.name.as_str().starts_with("load-")
             && !scenario.loads.is_empty()

@@ -20,7 +20,7 @@ pub struct Index {
     pub scenario: PathBuf,
     pub with: BTreeMap<String, String>,
     pub seed: u64,
-    /// The registries of the run's images. They are listed because a chart or an operator hides them until it runs.
+    /// The registries of the run's images. They are listed here because the images of a chart or an operator are unknown until it runs.
     pub registries: BTreeSet<String>,
 }
 

@@ -41,12 +41,12 @@ pub struct Archive {
     temporary: TempDir,
 }
 
-/// Whether a file is an archive, by its content or by its name. Without the name, a plain scenario could pose as an archive and
-/// run unconfined.
+/// Returns whether a file is an archive, judging by its content or its name. If the name were ignored, a plain scenario named
+/// like an archive would run unconfined.
 pub fn is_archive(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
     let is_scenario = [".yaml", ".yml", ".json"].iter().any(|end| name.ends_with(end));
-    // A second download has a name such as `found.tar.gz.1`.
+    // A repeated download may get a suffix, as in `found.tar.gz.1`.
     let mut extensions =
         name.split('.').skip(1).filter_map(|part| part.split(|one: char| !one.is_ascii_alphabetic()).next());
     let mut start = [0; 2];
@@ -90,7 +90,7 @@ impl Archive {
             unpacking::unpack(File::open(path)?, &root).context("unpacking it")?;
             let Index { scenario, mut with, seed, registries } =
                 Index::read(&root).context("expected an archive of `holdfast experiment share`")?;
-            // This directory is put before the paths in steps, and a `KEY=PATH` argument must not be split inside of it.
+            // This directory is prepended to the paths in steps. A `=` in it would split a `KEY=PATH` argument in the wrong place.
             anyhow::ensure!(
                 !root.join(&scenario).with_file_name("").to_string_lossy().contains('='),
                 "the directory of its scenario has a `=`"
@@ -116,7 +116,7 @@ impl Archive {
         open().map_err(|error| CliError::in_file(path, format!("{error:#}")))
     }
 
-    /// Checks an action whose picks are filled in, and points its file arguments into the archive.
+    /// Checks an action after its picks are substituted, and rewrites its file arguments to paths inside the archive.
     pub fn prepare(&self, command: &mut Action) -> Result<(), CliError> {
         if let Some(confinement) = &self.confinement {
             confinement.check_command(&command.words)?;
@@ -130,7 +130,7 @@ impl Archive {
         Ok(())
     }
 
-    /// The command that repeats a run.
+    /// Returns the command that repeats a run.
     pub fn again(&self, seed: u64) -> String {
         format!("holdfast experiment run {}{} --seed {seed}", shell_word(&self.path), self.flags)
     }

@@ -48,7 +48,7 @@ pub struct PackedFile<'a> {
     is_executable: bool,
 }
 
-/// Called with each path of an archive, and with its content unless it is a directory. It must read the content to its end.
+/// A callback that receives each path in an archive and, for a file, its content. The callback must read the content to the end.
 pub type Visitor<'a> = dyn FnMut(&Path, Option<PackedFile<'_>>) -> anyhow::Result<()> + 'a;
 
 /// Visits everything below the archive's single top directory. It fails if the files have more than `bytes_max` in all.
@@ -72,12 +72,12 @@ pub fn read(packed: impl Read, bytes_max: u64, visit: &mut Visitor<'_>) -> anyho
         visit_entry(&mut entry, &path, visit).with_context(|| top.join(&path).display().to_string())?;
         left.set(HEADER_BYTES_MAX);
     }
-    // The checksum of gzip follows the padding of tar.
+    // Read past the tar padding, so that the gzip checksum after it is verified.
     io::copy(&mut archive.into_inner().inner.take(bytes_max - bytes), &mut io::sink())?;
     Ok(())
 }
 
-/// The top directory of a path, and the rest.
+/// Returns the top directory of a path, and the rest.
 fn split(path: &Path) -> anyhow::Result<(PathBuf, PathBuf)> {
     ensure!(path.as_os_str().len() <= PATH_BYTES_MAX, "a path has more than {PATH_BYTES_MAX} bytes");
     let mut parts = path.components().filter(|part| *part != Component::CurDir);
@@ -120,7 +120,7 @@ mod tests {
 
     use super::*;
 
-    /// An entry of tar. A long one is cut off.
+    /// Builds a tar entry. Long content is truncated.
     fn entry(path: &str, kind: u8, size: u64) -> Vec<u8> {
         let mut header = tar::Header::new_gnu();
         header.as_old_mut().name[..path.len()].copy_from_slice(path.as_bytes());
@@ -139,7 +139,7 @@ mod tests {
         encoder.finish().unwrap()
     }
 
-    /// Also asserts that only plain files were made, and only in the right directory.
+    /// Unpacks `bytes`, and asserts that only regular files were created, all inside the target directory.
     fn unpacked(bytes: &[u8]) -> Result<(), String> {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path().join("1/2/3/4/root");

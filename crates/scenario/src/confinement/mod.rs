@@ -101,7 +101,7 @@ impl Confinement {
         }
     }
 
-    /// Checks a command line again after the picks are filled in, because a pod's name can become any of its words.
+    /// Checks a command line again after the picks are substituted, because a pod name could end up in any argument.
     pub(super) fn check_command(&self, words: &[String]) -> Result<(), CliError> {
         self.check(|review| review.command("do", words))
     }

@@ -24,7 +24,7 @@ pub(super) struct Review<'a> {
     bounds: &'a Bounds,
     /// A line for each part that acts outside of sandboxes.
     pub(super) outside: Vec<String>,
-    /// A line for each other part that cannot be confined.
+    /// One message for each remaining part of the scenario that cannot be confined.
     unconfined: Vec<String>,
     /// The kustomizations to review, each with the position of the field that names it.
     kustomizations: Vec<(String, PathBuf)>,
@@ -46,7 +46,7 @@ impl<'a> Review<'a> {
         }
     }
 
-    /// The reasons why the reviewed parts cannot run confined.
+    /// Returns the reasons why the reviewed parts cannot run confined.
     pub(super) fn refusals(&self) -> Vec<String> {
         let mut seen = BTreeSet::new();
         let of_kustomizations =

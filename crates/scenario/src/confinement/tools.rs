@@ -76,7 +76,7 @@ const CREATED: &str = "clusterrole, clusterrolebinding, cm, configmap, deploymen
     secret, serviceaccount";
 const OUTPUTS: &str = "json, yaml, name, wide, table, jsonpath, custom-columns, go-template";
 
-/// `words` begin with the name of the tool.
+/// Checks a kubectl or Helm command line against the allowlist, and returns the files and hosts it names. `words[0]` is the tool.
 pub(super) fn read(words: &[String]) -> Result<Named<'_>, Unlisted> {
     let tool = words[0].as_str();
     let mut rest = words[1..].iter().map(String::as_str);
@@ -120,13 +120,13 @@ fn flag(tool: &str, verb: Option<&str>, name: &str) -> Result<Flag, Unlisted> {
     }
 }
 
-/// Each method returns `None` if its words are not allowed.
+/// Each method returns `None` if the arguments it checks are not allowed.
 impl<'a> Named<'a> {
     fn value(&mut self, flag: Flag, value: &'a str) -> Option<()> {
         match flag {
             Flag::Switch | Flag::Text => Some(()),
             Flag::Files => value.split(',').try_for_each(|path| self.file(path)),
-            // kubectl reads the list as the first record of CSV.
+            // kubectl parses the list as CSV and reads only the first record, so quotes and line breaks would change its meaning.
             Flag::KeyedFiles if value.contains(['"', '\n', '\r']) => None,
             Flag::KeyedFiles => {
                 value.split(',').try_for_each(|item| self.file(item.split_once('=').map_or(item, |(_, path)| path)))
@@ -151,7 +151,8 @@ impl<'a> Named<'a> {
         }
     }
 
-    /// Other characters could turn the path into a URL, a pattern or a quoted list, and Helm trims spaces.
+    /// Records a path if it contains only safe characters. Others could turn it into a URL, a pattern or a quoted list.
+    /// Leading and trailing spaces are rejected, because Helm trims them.
     fn file(&mut self, path: &'a str) -> Option<()> {
         let is_plain = path.chars().all(|char| char.is_alphanumeric() || "/._-+@ ".contains(char));
         (is_plain && !path.is_empty() && path.trim() == path).then(|| self.files.push(path))

@@ -6,7 +6,7 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rule {
     Allowed,
-    /// The verb is refused. The text follows its name in the error.
+    /// The subcommand is rejected. The error shows this reason after the subcommand's name.
     Refused(&'static str),
 }
 
@@ -111,7 +111,7 @@ pub(super) fn option_of_up(flag: &str) -> Option<Rule> {
     if has(ALLOWED_OF_UP, flag) { Some(Rule::Allowed) } else { find(REFUSED_OF_UP, flag).map(Rule::Refused) }
 }
 
-/// `name` has the words of all levels, such as `rollout status`.
+/// Returns the rule for a subcommand. `name` is its full name, such as `rollout status`.
 pub(super) fn verb(name: &str) -> Option<Rule> {
     if find(ALLOWED, name).is_some() {
         return Some(Rule::Allowed);

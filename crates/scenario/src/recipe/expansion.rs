@@ -6,7 +6,7 @@
 use crate::Error;
 use crate::words::Words;
 
-/// These programs expand the variables in a text that they get.
+/// Programs that expand the variables in a string passed to them.
 const EXPANDERS: [&str; 16] = [
     "sh", "ash", "bash", "dash", "ksh", "mksh", "zsh", "SHELL", "eval", "envsubst", "flock", "runuser", "script", "su",
     "sudo", "trap",
@@ -50,7 +50,7 @@ pub fn check_expands(command: &Words, name: &str) -> Result<(), Error> {
     Ok(())
 }
 
-/// Whether a command needs a variable that it does not define.
+/// Returns whether a command needs a variable that it does not define.
 pub(super) fn needs(command: &Words, name: &str) -> bool {
     let uses = Uses::find(&command.texts().join(" "), name);
     (uses.is_expanded || uses.is_in_parentheses) && !uses.is_bare
@@ -91,9 +91,9 @@ enum Context {
     Comment,
 }
 
-/// How a shell treats a `$` that follows this text.
+/// Returns how a shell treats a `$` that follows this text.
 fn context_after(text: &str) -> Context {
-    // The characters that end the open quotes, parentheses and comment.
+    // A stack of the characters that will close the currently open quotes, parentheses and comment.
     let mut closers = Vec::new();
     let mut previous = ' ';
     let mut chars = text.chars();
