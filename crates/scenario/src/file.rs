@@ -441,6 +441,8 @@ mod tests {
             ("delay n1 {x} --for 5s", "0ms", false),
             ("partition n1 --for={x}", "0s", false),
             ("loss n1 {x}", "0.5%", true),
+            ("damage pod/db-0 {x} bit", "000000.log", true),
+            ("damage pod/db-0 {x} bit", "0", true),
             ("delay n1 50ms --jitter {x}", "0ms", true),
             ("delay n1 0ms --for {x}", "5s", true),
         ] {

@@ -206,11 +206,12 @@ fn has_zero_fault(words: &[String], typed: &[String]) -> bool {
     let is_typed = |word: &str| typed.iter().flat_map(|text| text.split([' ', '='])).any(|own| own == word);
     let is_zero = |word: &str| {
         let number = word.trim_end_matches(|char: char| char.is_ascii_alphabetic() || char == '%');
-        number.parse::<f64>().is_ok_and(|number| number == 0.0) && !is_typed(word)
+        number.ends_with('0') && number.parse::<f64>().is_ok_and(|number| number == 0.0) && !is_typed(word)
     };
     let words: Vec<&str> = words.iter().flat_map(|word| word.splitn(2, '=')).collect();
-    // An amount is a positional argument, so no flag stands before it.
-    let is_amount = |before: &str| !before.starts_with('-') || ["--for", "--times"].contains(&before);
+    // An amount is a positional argument, so no flag stands before it. That of `damage` is the name of a file.
+    let has_amount = words.get(1) != Some(&"damage");
+    let is_amount = |before: &str| has_amount && !before.starts_with('-') || ["--for", "--times"].contains(&before);
     words.first() == Some(&"fault") && words.array_windows().any(|[before, word]| is_amount(before) && is_zero(word))
 }
 
@@ -264,9 +265,10 @@ impl FileStep {
             }
             *word = word.replace(EVENT_POD_IN_BRACES, UNKNOWN_POD);
         }
-        let is_switched_off = has_zero_fault(&words, given.words.texts());
-        let no_fault = ["fault", "list"].map(str::to_owned);
-        let action = Action::parse_words(if is_switched_off { &no_fault } else { &words }).at("do")?;
+        if has_zero_fault(&words, given.words.texts()) {
+            words = ["fault", "list"].map(str::to_owned).into();
+        }
+        let action = Action::parse_words(&words).at("do")?;
         if !action.can_be_step() {
             return Err(
                 format!("do: {:?} cannot be a step: it does not work on a running cluster", words.join(" ")).into()

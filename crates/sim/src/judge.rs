@@ -53,6 +53,11 @@ impl Judge {
         Self { checkers, scene: Scene::new(state), compared_count: 0, unswept_count: 0, former_counts }
     }
 
+    /// Gives the servers this much more time to hold a silent node.
+    pub(crate) const fn allow_for_lease(&mut self, lease_ms: u64) {
+        self.scene.lease_ms = lease_ms;
+    }
+
     /// The current scene.
     #[must_use]
     pub const fn scene(&self) -> &Scene {

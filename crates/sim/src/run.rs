@@ -47,6 +47,7 @@ pub fn judged_quiet(scenario: &Scenario, steadiness: checker::SteadyLeader) -> J
 #[must_use]
 pub fn judged_by(checkers: Vec<Box<dyn Checker>>, scenario: &Scenario, mut also: impl FnMut(&Fact)) -> Judged {
     let mut judge = Judge::new(checkers);
+    judge.allow_for_lease(scenario.setup.lease_ms.unwrap_or(0) + scenario.setup.lease_grace_ms.unwrap_or(0));
     let mut witness = |fact: &Fact| {
         also(fact);
         judge.see(fact)

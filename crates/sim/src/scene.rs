@@ -30,6 +30,8 @@ pub struct Scene {
     pub asserted: BTreeSet<Uid>,
     /// Nothing has been broken since.
     pub calm_since_ms: Option<u64>,
+    /// The sum of the lease and the grace, as far as the scenario sets them.
+    pub(crate) lease_ms: u64,
 }
 
 /// A server.
@@ -85,6 +87,7 @@ impl Scene {
             written: BTreeSet::new(),
             asserted: BTreeSet::new(),
             calm_since_ms: None,
+            lease_ms: 0,
         }
     }
 

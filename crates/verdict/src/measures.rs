@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use faults::Fault;
+use faults::{Fault, FaultKind};
 use serde::{Deserialize, Serialize};
-use timeline::{Key, Timeline};
+use timeline::spans::Hold;
+use timeline::{Key, Pod, Timeline};
 
 use crate::Judgement;
 
@@ -24,7 +25,7 @@ pub struct Measures {
 }
 
 impl Measures {
-    /// Returns `None` if the run did not reach its first step.
+    /// Returns `None` if the run did not reach its first step, or was aborted.
     pub fn take(timeline: &Timeline, judgement: &Judgement) -> Option<Self> {
         let (facts, holds) = (&timeline.facts, &timeline.log().scheduler_facts().holds);
         let first_hold =
@@ -34,10 +35,13 @@ impl Measures {
         let total = |count: fn(&consistency::WriteCounts) -> usize| {
             (!writes.is_empty()).then(|| writes.values().map(count).sum::<usize>() as u64)
         };
-        judgement.has_begun().then(|| Self {
-            hold_ms: first_hold.map(|hold| hold.span.start - silent_since_ms(timeline, &hold.node, hold.span.start)),
+        (judgement.has_begun() && !judgement.is_aborted).then(|| Self {
+            hold_ms: first_hold.map(|hold| hold.span.start - silent_since_ms(timeline, hold)),
             outage_ms: outage_ms(timeline),
-            two_copies_ms: two_copies_ms(timeline),
+            two_copies_ms: covered_ms(
+                timeline,
+                timeline.overlaps().iter().map(|one| (one.span.start, one.span.end)).collect(),
+            ),
             acknowledged_writes: total(|counts| counts.acknowledged),
             lost_writes: total(|counts| counts.lost),
             elections: facts.leads.iter().filter(|lead| lead.at_ms >= facts.began_ms).count() as u64,
@@ -45,54 +49,67 @@ impl Measures {
     }
 }
 
-/// Returns the start of the fault that caused a hold: the latest active fault that targets the node, or else the latest active fault.
-fn silent_since_ms(timeline: &Timeline, node: &str, hold_ms: u64) -> u64 {
-    let is_active = |fault: &&Fault| fault.since_ms <= hold_ms && fault.until_ms.is_none_or(|end_ms| hold_ms <= end_ms);
-    let names_node = |fault: &Fault| fault.kind.targets().iter().any(|target| target.to_string() == node);
-    let active = timeline.facts.faults.iter().filter(is_active);
-    active.max_by_key(|fault| (names_node(fault), fault.since_ms)).map_or(hold_ms, |fault| fault.since_ms)
+/// Whether a fault takes all pods of a node from the rest of the cluster.
+fn isolates(fault: &Fault, node: &str) -> bool {
+    match &fault.kind {
+        FaultKind::Partition { target, from, .. } => from.is_empty() && target.to_string() == node,
+        FaultKind::PowerLoss { target } => target.to_string() == node,
+        _ => false,
+    }
 }
 
-/// The periods in which one pod name was without service.
-#[derive(Default)]
-struct Outages {
-    total_ms: u64,
-    down_since_ms: Option<u64>,
-    up_since_ms: u64,
-}
-
-/// Returns the largest total outage of any one StatefulSet pod.
+/// Returns when the fault behind a hold began.
 ///
-/// A pod serves while it is ready, and is neither held nor terminating. The outage of a held pod counts from the fault that caused
-/// the hold.
+/// That is the first active fault that isolates the node or stops its agent. Without one, it is the last active fault, preferably of that node.
+fn silent_since_ms(timeline: &Timeline, hold: &Hold) -> u64 {
+    let hold_ms = hold.span.start;
+    let is_active = |fault: &&Fault| fault.since_ms <= hold_ms && fault.until_ms.is_none_or(|end_ms| hold_ms <= end_ms);
+    let active = || timeline.facts.faults.iter().filter(is_active);
+    let stops_agent = |fault: &Fault| fault.kind.stopped().is_some_and(|target| target.to_string() == hold.node);
+    let names_node = |fault: &Fault| fault.kind.targets().iter().any(|target| target.to_string() == hold.node);
+    let first =
+        active().filter(|fault| isolates(fault, &hold.node) || stops_agent(fault)).min_by_key(|one| one.since_ms);
+    first.or_else(|| active().max_by_key(|one| (names_node(one), one.since_ms))).map_or(hold_ms, |fault| fault.since_ms)
+}
+
+/// A pod serves while it is ready, is not terminating, and its node is not isolated. The outage of a held pod began with its fault.
 fn outage_ms(timeline: &Timeline) -> Option<u64> {
     let facts = &timeline.facts;
     let first = timeline.objects_at(facts.began_ms.saturating_sub(1)).pods();
     let followed = first.into_iter().filter(|pod| pod.set_name().is_some() && pod.is_ready());
-    let mut all: BTreeMap<Key, Outages> = followed.map(|pod| (pod.key, Outages::default())).collect();
+    let mut all: BTreeMap<Key, Vec<(u64, Pod)>> =
+        followed.map(|pod| (pod.key.clone(), vec![(facts.began_ms, pod)])).collect();
     for (at_ms, pod) in timeline.pod_versions().filter(|(at_ms, _)| (facts.began_ms..=facts.ended_ms).contains(at_ms)) {
-        let Some(own) = all.get_mut(&pod.key) else { continue };
-        if let Some(hold) = &pod.status.hold {
-            own.down_since_ms.get_or_insert(silent_since_ms(timeline, &hold.node, at_ms).max(own.up_since_ms));
-        } else if !pod.is_ready() || pod.is_terminating() {
-            own.down_since_ms.get_or_insert(at_ms);
-        } else if let Some(since_ms) = own.down_since_ms.take() {
-            own.total_ms += at_ms.saturating_sub(since_ms);
-            own.up_since_ms = at_ms;
+        if let Some(versions) = all.get_mut(&pod.key) {
+            versions.push((at_ms, pod));
         }
     }
-    // A pod that is gone in the end was scaled down or deleted on purpose.
     let last = timeline.last_objects();
-    let open_ms = |key, own: &Outages| Some(facts.ended_ms - own.down_since_ms.filter(|_| last.pod(key).is_some())?);
-    all.iter().map(|(key, own)| own.total_ms + open_ms(key, own).unwrap_or(0)).max()
+    let outage_of = |(key, versions): (&Key, &Vec<(u64, Pod)>)| {
+        let name = versions[0].1.short_name();
+        let holds = timeline.log().scheduler_facts().holds.iter().filter(|hold| hold.pod == name);
+        let mut spans: Vec<_> = holds.map(|hold| (silent_since_ms(timeline, hold), hold.span.end)).collect();
+        // A pod that is gone in the end was removed on purpose, so its last version does not count.
+        let ends = versions.iter().skip(1).map(|(at_ms, _)| *at_ms).chain(last.pod(key).map(|_| facts.ended_ms));
+        for ((start_ms, pod), end_ms) in versions.iter().zip(ends) {
+            if !pod.is_ready() || pod.is_terminating() {
+                spans.push((*start_ms, end_ms));
+            }
+            let cuts = facts.faults.iter().filter(|fault| isolates(fault, &pod.spec.node_name));
+            spans.extend(cuts.map(|cut| (cut.since_ms.max(*start_ms), cut.until_ms.unwrap_or(end_ms).min(end_ms))));
+        }
+        covered_ms(timeline, spans)
+    };
+    all.iter().map(outage_of).max()
 }
 
-/// Returns the total time in which any pod had two running copies. Simultaneous overlaps of several pods count once.
-fn two_copies_ms(timeline: &Timeline) -> u64 {
+/// Returns how much of the time since the first step lies in at least one of these periods. Each is a start and an end.
+fn covered_ms(timeline: &Timeline, mut spans: Vec<(u64, u64)>) -> u64 {
+    spans.sort_unstable();
     let (mut total_ms, mut counted_ms) = (0, timeline.facts.began_ms);
-    for overlap in timeline.overlaps() {
-        total_ms += overlap.span.end.saturating_sub(overlap.span.start.max(counted_ms));
-        counted_ms = counted_ms.max(overlap.span.end);
+    for (start_ms, end_ms) in spans.into_iter().filter(|(start_ms, end_ms)| start_ms < end_ms) {
+        total_ms += end_ms.saturating_sub(start_ms.max(counted_ms));
+        counted_ms = counted_ms.max(end_ms);
     }
     total_ms
 }

@@ -107,7 +107,10 @@ impl<'a> Policies<'a> {
                 Some(outer) => subset.ports.iter().find(|port| port.name == outer.name).map(|port| port.port),
                 None => Some(candidate.port.into()),
             };
-            let pods = subset.addresses.iter().filter_map(|one| objects.pod(namespace, &one.target_ref.as_ref()?.name));
+            // A written address may name its pod only by the hostname.
+            let addresses = subset.addresses.iter().chain(&subset.not_ready_addresses);
+            let names = addresses.map(|one| one.target_ref.as_ref().map_or(&one.hostname, |target| &target.name));
+            let pods = names.filter_map(|name| objects.pod(namespace, name));
             backends.extend(pods.filter_map(|pod| Some((pod, inner?))));
         }
         backends

@@ -20,6 +20,7 @@ use scenario::Scenario;
 use scenario::archive::Archive;
 use scenario::cluster_options::ClusterOptions;
 use scenario::confinement::announce_rights;
+use scenario::policy::Policy;
 use timeline::source::Source;
 use verdict::Conclusion;
 
@@ -119,6 +120,10 @@ async fn run_rounds(
             "warning: cluster: {} has no effect on a cluster that is already running",
             own.others.join(", ")
         ));
+    }
+    if !is_own && scenario.policy != Policy::Refuse {
+        let reason = "policy: it ends the holds of all pods, so the run needs a new cluster from the field `cluster`";
+        return Err(CliError::in_file(&source.path, reason));
     }
     if !is_own && options.results.keep_volumes.is_some_and(|when| when != KeepVolumes::Never) {
         return Err(CliError::usage(

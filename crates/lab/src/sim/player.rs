@@ -554,6 +554,27 @@ steps:
     }
 
     #[test]
+    fn outage_of_a_partition_is_its_length_whatever_else_happens() {
+        for (lease, other_step, hold_s) in [
+            ("2s", "{at: 25s, do: scale sts/db --replicas 0}", Some(2)),
+            ("10s", "{at: 9s, do: fault clock node of pod/db-0 1ms --for 5s}", Some(10)),
+            ("20s", "", Some(20)),
+            ("40s", "", None),
+        ] {
+            let text = format!(
+                "cluster: {{servers: 1, nodes: 2, lease: {lease}}}\nsets: {{db: 1}}
+steps: [{{do: fault partition node of pod/db-0 --for 30s}}, {other_step}]"
+            );
+            let source = timeline::source::Source { text, ..Default::default() };
+            let (conclusion, measures, failure) = Script::load(source).unwrap().play(1).measure();
+            assert_eq!(conclusion, verdict::Conclusion::Passed, "{lease}: {failure:?}");
+            let measures = measures.unwrap();
+            assert!((30_000..34_000).contains(&measures.outage_ms.unwrap()), "{lease}: {measures:?}");
+            assert_eq!(measures.hold_ms.map(|ms| (ms + 1_000) / 2_000 * 2), hold_s, "{lease}");
+        }
+    }
+
+    #[test]
     fn a_fault_that_was_replaced_or_healed_does_not_end_the_next_one() {
         let text = "
 steps:

@@ -19,8 +19,10 @@ const HEADER: [&str; 11] = [
 
 pub(super) fn render(results: &Results) -> anyhow::Result<String> {
     let mut writer = csv::Writer::from_writer(Vec::new());
-    let names = results.parameters.iter().map(String::as_str);
-    writer.write_record(["run"].into_iter().chain(names).chain(HEADER).map(as_text))?;
+    let is_taken = |name: &str| name == "run" || HEADER.contains(&name);
+    let names =
+        results.parameters.iter().map(|name| if is_taken(name) { format!("with.{name}") } else { as_text(name) });
+    writer.write_record(["run".to_owned()].into_iter().chain(names).chain(HEADER.map(str::to_owned)))?;
     for run in &results.runs {
         let (result, measures) = (&run.result, run.result.measures);
         let times = [

@@ -26,7 +26,7 @@ pub struct Results {
     /// The names of the parameters that vary.
     pub parameters: Vec<String>,
     pub planned_runs: u64,
-    /// A hash of the scenario, the combinations and the seeds. Only the same sweep may be resumed.
+    /// A hash of the scenario file, the combinations and the number of runs. Only the same sweep may be resumed.
     pub fingerprint: String,
     pub first_seed: u64,
     /// The finished runs, ordered by their numbers.

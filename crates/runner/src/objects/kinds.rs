@@ -1,4 +1,5 @@
-//! Types for the Kubernetes objects that a run inspects. Each has only the fields that are read; all others are ignored.
+//! Types for the Kubernetes objects that a run inspects. Each has only the fields that are read, and ignores the others.
+//! The parts that reuse Holdfast's own messages, such as the metadata, reject unknown fields.
 
 use std::collections::BTreeMap;
 

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 const SETTLING_MS: u64 = 10_000;
 /// A held node returns within this time. It may first wait at stalled servers, or for its own disk.
 const RETURN_MS_MAX: u64 = 45_000;
-/// A silent node is held within this time, even by a new leader that knows none of its heartbeats. The patience of a profile adds to it.
+/// A silent node is held within this time, even by a new leader that knows none of its heartbeats. A profile and a lease add to it.
 const HOLD_MS_MAX: u64 = 15_000;
 
 /// See the module.
@@ -108,7 +108,7 @@ impl Checker for DeadHeldInTime {
     fn on_fact(&mut self, scene: &Scene, fact: &Fact) -> Result<(), String> {
         self.silent_since_ms
             .retain(|name, _| scene.log.state().nodes.get(name).is_some_and(|node| node.unreachable.is_none()));
-        let limit_ms = HOLD_MS_MAX + scene.log.state().rules.silence_patience_ms;
+        let limit_ms = HOLD_MS_MAX + scene.lease_ms + scene.log.state().rules.silence_patience_ms;
         if let Some((node, since_ms)) =
             self.silent_since_ms.iter().find(|(_, since_ms)| fact.at_ms > **since_ms + limit_ms)
         {
