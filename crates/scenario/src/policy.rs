@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     fn held(names: &[&str], since_revision: u64) -> Vec<HeldPod> {
-        names.iter().map(|name| HeldPod { key: Key::new("a", *name), node: "n1".to_owned(), since_revision }).collect()
+        names.iter().map(|name| HeldPod { key: Key::new("a", name), node: "n1".to_owned(), since_revision }).collect()
     }
 
     #[test]
