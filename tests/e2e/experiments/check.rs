@@ -228,7 +228,9 @@ fn a_loss_of_all_earlier_writes_is_named_so_and_has_no_negative_time() {
         let mut times = text
             .split([' ', '>'])
             .filter_map(|word| word.split('<').next()?.trim_end_matches(['.', ':']).strip_suffix('s'));
-        assert_eq!(times.find(|time| time.parse::<f64>().is_ok_and(f64::is_sign_negative)), None, "{text}");
+        // Only the labels of the timeline's ruler may be negative. They are whole seconds, and all other times have decimals.
+        let is_negative = |time: &&str| time.contains('.') && time.parse::<f64>().is_ok_and(f64::is_sign_negative);
+        assert_eq!(times.find(is_negative), None, "{text}");
     }
 }
 

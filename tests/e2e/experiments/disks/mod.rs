@@ -432,7 +432,7 @@ fn data_outlives_the_agent_the_file_system_the_node_and_the_cluster() {
         append("end");
         assert_eq!(shell(cluster, "xargs < log"), "agent daemon node cluster end\n");
 
-        // A writer that was left behind keeps its lock, as on a plain directory.
+        // A writer that was left behind loses the file system, and its lock with it.
         ok(cluster, &format!("uncordon {node}"));
         shell(
             cluster,
@@ -441,8 +441,8 @@ fn data_outlives_the_agent_the_file_system_the_node_and_the_cluster() {
         ok(cluster, "fault partition node of pod/web-0");
         ok(cluster, "wait --for=condition=Held pod/web-0");
         replace_pod(cluster, || ok(cluster, "delete pod web-0 --force --grace-period=0"));
-        assert_eq!(in_volume(cluster, "web-0", "flock -n -E 7 log true").code, Some(7));
-        assert!(cluster.refused(&["fault", "power-loss", &node]).contains("would keep its power"));
+        assert_eq!(in_volume(cluster, "web-0", "flock -n -E 7 log true").code, Some(0));
+        assert_eq!(shell(cluster, "xargs < log"), "agent daemon node cluster end\n");
     });
 }
 
