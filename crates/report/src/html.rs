@@ -75,19 +75,29 @@ fn prose(mut text: &str) -> String {
 
 /// Returns the first `ROWS_MAX` rows, and a note if any were omitted.
 pub(crate) fn limited(rows: impl IntoIterator<Item = String>) -> (String, String) {
+    limited_from(super::RESULT_FILE, rows)
+}
+
+/// The same for rows that are complete in `file`.
+fn limited_from(file: &str, rows: impl IntoIterator<Item = String>) -> (String, String) {
     let mut rows = rows.into_iter();
     let shown = rows.by_ref().take(ROWS_MAX).collect();
     (
         shown,
         Some(rows.count())
             .filter(|more| *more != 0)
-            .map(|more| format!("<p class=aside>result.json has {more} more.</p>"))
+            .map(|more| format!("<p class=aside>{file} has {more} more.</p>"))
             .unwrap_or_default(),
     )
 }
 
 /// Returns a table whose cells are HTML. On a narrow screen, each cell is labelled with its column.
 pub fn table(columns: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
+    table_from(super::RESULT_FILE, columns, rows)
+}
+
+/// The same for rows that are complete in `file`.
+pub(crate) fn table_from(file: &str, columns: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     let row = |cells: Vec<String>| {
         format!(
             "<tr>{}</tr>",
@@ -98,7 +108,7 @@ pub fn table(columns: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> S
                 .collect::<String>()
         )
     };
-    let (rows, more) = limited(rows.into_iter().map(row));
+    let (rows, more) = limited_from(file, rows.into_iter().map(row));
     let header: String = columns.iter().map(|column| format!("<th>{column}</th>")).collect();
     if rows.is_empty() {
         "<p class=aside>None.</p>".to_owned()
@@ -148,11 +158,9 @@ pub fn page(outcome: &Outcome) -> String {
     ]) + &own_side(outcome);
     let world = if outcome.simulated { "in the simulator" } else { "with real processes on one machine" };
     let origin = format!("The Holdfast experiment {}, {world}", outcome.name);
-    let back = if outcome.is_row {
-        format!("<p><a href='../{}'>Back to the table</a></p>", super::PAGE_FILE)
-    } else {
-        String::new()
-    };
+    let back =
+        outcome.table_page.as_deref().map(|page| format!("<p><a href='{}'>Back to the table</a></p>", escape(page)));
+    let back = back.unwrap_or_default();
     let body = format!("{back}{}\n<p class=about>{}</p>\n{sections}", verdict(outcome), prose(&outcome.about));
     document(&origin, &outcome.title, &body)
 }

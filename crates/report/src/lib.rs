@@ -67,9 +67,9 @@ pub struct Outcome {
     #[serde(flatten)]
     pub judgement: Judgement,
     measures: Option<Measures>,
-    /// Whether the report is one row of a summary table. The table's page is in the parent directory.
+    /// The relative path of the page with the table in which this run is a row.
     #[serde(skip)]
-    pub is_row: bool,
+    pub table_page: Option<String>,
     /// The number of leading notes that are about this run. The remaining notes are about images, and are the same for all runs of a cluster.
     #[serde(skip)]
     run_note_count: usize,
@@ -209,7 +209,7 @@ impl Outcome {
             faults: faults::collect(timeline, &changes),
             changes,
             measures: Measures::take(timeline, &judgement),
-            is_row: false,
+            table_page: None,
             judgement,
             run_note_count,
             began_at: (!timeline.is_simulated).then(|| api::time::format_with_ms(facts.began_ms)),

@@ -224,12 +224,15 @@ fn a_loss_of_all_earlier_writes_is_named_so_and_has_no_negative_time() {
         assert!(said.stdout.contains(part), "{part}: {said:#?}");
     }
     let report = read(&place, "holdfast-runs/files-check-1/crash-primary/report.html");
+    // Only the labels of the ruler are negative.
+    let mut parts = report.split("<div class=ruler>");
+    let start = parts.next().unwrap().to_owned();
+    let report = parts.fold(start, |text, part| text + part.split_once("</div>").unwrap().1);
     for text in [said.stdout, report] {
         let mut times = text
             .split([' ', '>'])
             .filter_map(|word| word.split('<').next()?.trim_end_matches(['.', ':']).strip_suffix('s'));
-        // Only the labels of the timeline's ruler may be negative. They are whole seconds, and all other times have decimals.
-        let is_negative = |time: &&str| time.contains('.') && time.parse::<f64>().is_ok_and(f64::is_sign_negative);
+        let is_negative = |time: &&str| time.parse::<f64>().is_ok_and(f64::is_sign_negative);
         assert_eq!(times.find(is_negative), None, "{text}");
     }
 }

@@ -93,14 +93,28 @@ rest: 1s";
     for run in runs {
         let report = run["report"].as_str().unwrap();
         assert!(read(&place, "holdfast-runs/own-sweep-1/report.html").contains(report));
-        assert!(read(&place, &format!("holdfast-runs/own-sweep-1/{report}")).contains("Passed"));
+        let page = read(&place, &format!("holdfast-runs/own-sweep-1/{report}"));
+        assert!(page.contains("Passed") && page.contains("href='../../../report.html'"));
+        assert_eq!(report.matches('/').count(), 3);
     }
+}
+
+#[test]
+fn aborted_run_has_no_numbers() {
+    let place = Cluster::prepared(&[]);
+    place.file("gone.yaml", "cluster: {servers: 1, nodes: 1}\nwith: {a: 1}\npolicy: run sh -c 'exit {a}'\nsteps: [{do: 'fault partition n1 --for 10m'}]");
+    sweep(&place, "experiment run gone.yaml --sweep a=7", 3);
+    let runs = runs_of(&place, "gone");
+    assert!(runs[0]["measures"].is_null() && runs[0]["note"].as_str().unwrap().contains("code 7"), "{runs:#?}");
 }
 
 #[test]
 fn added_node_gets_pods_and_outlasts_a_restart_of_the_cluster() {
     let cluster = Cluster::up_with(&["--servers", "1", "--nodes", "1"]);
     assert_eq!(ok(&cluster, "node add"), "node/n2 added\n");
+    let scenario = cluster.file("policy.yaml", "policy: force-delete\nsteps: [{do: get pods}]");
+    let refusal = cluster.refused(&["experiment", "run", scenario.to_str().unwrap()]);
+    assert!(refusal.contains("policy"), "a policy would act on the pods of others: {refusal}");
     ok(&cluster, "cordon n1");
     apply_idle_web(&cluster, 1, "standard");
     ok(&cluster, "down");

@@ -470,7 +470,7 @@ pub(super) async fn episode(
 /// Writes the scenario of a run, and keeps the run with its report in the directory `name`.
 fn keep(job: &Job<'_>, name: &str, run: &Timeline) -> Result<Outcome, CliError> {
     let mut outcome = Outcome::from_kept(run)?.with_config(run, job.args.config);
-    outcome.is_row = !run.never_began;
+    outcome.table_page = (!run.never_began).then(|| format!("../{}", report::PAGE_FILE));
     let dir = job.dir.join(name);
     report::write(&outcome, &dir)?;
     run.write(&dir, None).with_context(|| format!("writing {}", dir.display()))?;

@@ -99,7 +99,7 @@ pub(crate) async fn run(address: &ClusterAddress, args: &Run, is_named: bool) ->
 }
 
 async fn run_sweep(args: &Run, plan: &sweep::Plan<'_>, is_named: bool) -> Result<(), CliError> {
-    let Results { out, junit, keep_volumes, config } = &args.results;
+    let Results { out, junit, keep_volumes, config, .. } = &args.results;
     if is_named || junit.is_some() || args.shrinking.has_own_flags() {
         let flags = "--cluster, HOLDFAST_CLUSTER, --junit, --save, --shrink-for and --repeats do not work in a sweep";
         return Err(CliError::usage(flags).hint("--times repeats each combination, and --with chooses one"));

@@ -211,6 +211,7 @@ impl Experiment<'_> {
         if let Some(archive) = &self.options.archive {
             outcome.again = archive.again(self.options.seed) + &flag;
         }
+        outcome.table_page.clone_from(&results.table_page);
         outcome.print_findings();
         let logs = Layout::open(&self.dir).ok().map(|layout| layout.logs());
         let kept = report::keep(&run, &outcome, results.out.out.as_deref(), logs.as_deref());

@@ -42,6 +42,9 @@ pub(crate) struct Results {
     pub(crate) keep_volumes: Option<KeepVolumes>,
     #[command(flatten)]
     pub(crate) config: ShowConfig,
+    /// Link the report to this page, which has the table of a sweep.
+    #[arg(long, value_name = "PATH", hide = true)]
+    pub(crate) table_page: Option<String>,
 }
 
 pub(crate) struct Options<'a> {

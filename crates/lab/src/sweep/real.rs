@@ -70,6 +70,7 @@ async fn execute(source: &Source, job: Job<'_>, flags: &[String]) -> anyhow::Res
     let mut command = Command::new(std::env::current_exe().context("finding this program")?);
     command.args(["experiment", "run", "--times=1"]).arg(format!("--seed={}", job.seed)).args(flags);
     command.args(source.with.iter().map(|(name, value)| format!("--with={name}={value}")));
+    command.arg(format!("--table-page=../../../{PAGE_FILE}"));
     command.arg("--out").arg(job.dir.join(&parent)).arg("--").arg(&source.path);
     let (output, overloaded) = load::watching(output_unless_interrupted(&mut command)).await?;
     let Some(output) = output.context("starting a run")? else { return Ok(None) };

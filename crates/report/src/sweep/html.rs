@@ -3,26 +3,27 @@
 use std::collections::BTreeSet;
 
 use super::{COLUMNS, CSV_FILE, Column, JSON_FILE, Results, Run, Verdict, median, worst_verdict};
-use crate::html::{code, document, escape, sections, table};
+use crate::html::{code, document, escape, sections, table_from};
 use crate::time_line::lane_name;
 
 /// A plot shows at most this many combinations.
 const PLOTTED_MAX: usize = 100;
 const LEGEND: &str = "Each cell has the median of its runs, and their range. <b>Held after</b> is the time from the fault until a pod \
-    is held. <b>Without service</b> lasts from the fault until a pod of that name is ready again. <b>Two copies</b> is the time in which \
-    a pod ran twice.";
+    is held. <b>Without service</b> is the time in which a pod was not ready, was terminating or held, or had a node that \
+    was cut off or without power. <b>Two copies</b> is the time in which a pod ran twice.";
 
 pub(super) fn page(results: &Results) -> String {
     let titles: Vec<String> = results.titles().into_iter().map(escape).collect();
     let titles: Vec<&str> = titles.iter().map(String::as_str).collect();
-    let summary = table(&titles, results.combinations().map(|runs| cells(results, runs)));
+    let summary = table_from(CSV_FILE, &titles, results.combinations().map(|runs| cells(results, runs)));
     let files = format!(
         "<a href='{CSV_FILE}'>{CSV_FILE}</a> and <a href='{JSON_FILE}'>{JSON_FILE}</a> have a row for each run."
     );
     let plots: String = COLUMNS.iter().map(|column| plot(results, column)).collect();
-    let list = table(&[&["Run"], &titles[..]].concat(), results.runs.iter().map(|run| row(results, run)));
+    let list =
+        table_from(CSV_FILE, &[&["Run"], &titles[..]].concat(), results.runs.iter().map(|run| row(results, run)));
     let body = format!("<div class=events>{summary}</div><p class=aside>{LEGEND} {files}</p>")
-        + &sections([("Plots", plots), ("Runs", list.replace("result.json has", &format!("{CSV_FILE} has")))]);
+        + &sections([("Plots", plots), ("Runs", list)]);
     let world = if results.simulated { "in the simulator" } else { "with real processes on one machine" };
     let origin = format!("A Holdfast sweep {world}: {} of {} runs", results.runs.len(), results.planned_runs);
     document(&origin, &format!("{}, by {}", results.name, results.parameters.join(", ")), &body)

@@ -253,6 +253,13 @@ mod tests {
     }
 
     #[test]
+    fn parameter_with_the_name_of_a_column_gets_a_prefix() {
+        let mut all = results("1", &[]);
+        all.parameters = ["seed", "lease", "run"].map(str::to_owned).into();
+        assert!(csv::render(&all).unwrap().starts_with("run,with.seed,lease,with.run,seed,"));
+    }
+
+    #[test]
     fn parameter_stays_text_in_every_format() {
         for (value, expected) in
             [("=1+1", "'=1+1"), ("@a", "'@a"), ("-2+3", "'-2+3"), ("-2", "-2"), ("a,\"b\"\n", "a,\"b\"\n")]

@@ -48,6 +48,7 @@ impl Objects {
             let name = format!("{} {}", object["kind"], object["metadata"]["name"]);
             objects.add(object).with_context(|| format!("reading the object {name}"))?;
         }
+        objects.workloads.sort_by_key(|workload| !workload.is_stateful_set());
         Ok(objects)
     }
 
@@ -61,6 +62,7 @@ impl Objects {
         for object in serde_saphyr::from_str::<Vec<Value>>(text).expect(VALID) {
             objects.add(object).expect(VALID);
         }
+        objects.workloads.sort_by_key(|workload| !workload.is_stateful_set());
         objects
     }
 
@@ -71,10 +73,7 @@ impl Objects {
         let group = object["apiVersion"].as_str().and_then(|version| version.split_once('/')).unwrap_or_default().0;
         match (group, object["kind"].as_str().unwrap_or_default()) {
             ("", "Pod") => self.pods.push(Pod::new(0, decode(object)?)),
-            ("" | "apps", "StatefulSet" | "Deployment") => {
-                self.workloads.push(decode(object)?);
-                self.workloads.sort_by_key(|workload| !workload.is_stateful_set());
-            }
+            ("" | "apps", "StatefulSet" | "Deployment") => self.workloads.push(decode(object)?),
             ("" | "batch", "Job") => self.jobs.push(decode(object)?),
             ("" | "batch", "CronJob") => self.cron_jobs.push(decode(object)?),
             ("coordination.k8s.io", "Lease") => self.leases.push(decode(object)?),

@@ -448,6 +448,25 @@ fn data_outlives_the_agent_the_file_system_the_node_and_the_cluster() {
 
 #[test]
 #[ignore = "needs root, /dev/fuse and uidmap"]
+fn power_loss_is_refused_unless_all_nodes_of_a_shared_volume_lose_power() {
+    needs::file("/dev/fuse");
+    with_machine(&["--servers", "1", "--nodes", "2"], |cluster| {
+        cluster.up_again();
+        let claim = "{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: shared},
+            spec: {storageClassName: fuse, accessModes: [ReadWriteMany], resources: {requests: {storage: 32Mi}}}}";
+        let pod = "{apiVersion: v1, kind: Pod, metadata: {name: on-NODE}, spec: {nodeSelector: {kubernetes.io/hostname: NODE},
+            containers: [{name: main, image: busybox, command: [sleep, '100000'], volumeMounts: [{name: data, mountPath: /data}]}],
+            volumes: [{name: data, persistentVolumeClaim: {claimName: shared}}]}}";
+        let objects = [claim, &pod.replace("NODE", "n1"), &pod.replace("NODE", "n2")].join("\n---\n");
+        cluster.apply(&cluster.file("shared.yaml", &objects));
+        cluster.wait_ready(&["on-n1", "on-n2"]);
+        assert!(cluster.refused(&["fault", "power-loss", "n1"]).contains("would keep its power"));
+        ok(&cluster, "fault power-loss n1 n2");
+    });
+}
+
+#[test]
+#[ignore = "needs root, /dev/fuse and uidmap"]
 fn a_user_who_may_not_open_the_device_gets_the_remedy() {
     needs::file("/dev/fuse");
     with_machine(&["--servers=1", "--nodes=1", "--storage-class=fuse"], |cluster| {
