@@ -21,6 +21,8 @@ use local_cluster::{ClusterFile, HeldPort, Layout, process};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::process::Child;
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tonic::transport::Endpoint;
 
 use super::machine::{Usage, wait_until_idle};
@@ -267,13 +269,12 @@ impl Cluster {
     /// The Kubernetes API of the leader of a new cluster, for an administrator.
     pub(super) fn kubernetes(&self) -> Result<Arc<kube::Endpoint>, CliError> {
         let (own, address) = self.own.as_ref().zip(self.addresses.get(&self.leader)).ok_or_else(not_own)?;
-        Ok(kube::Endpoint::new(kube::Config {
-            server: format!("https://{address}"),
-            server_name: Some(access::authority::SERVER_NAME.to_owned()),
-            authority: own.authority.certificate_pem().into(),
-            token: Some(own.token()),
-            identity: None,
-        })?)
+        let mut config = ::kube::Config::new(format!("https://{address}").parse().context("invalid address")?);
+        let authority = CertificateDer::from_pem_slice(own.authority.certificate_pem().as_bytes());
+        config.root_cert = Some(vec![authority.context("invalid certificate")?.to_vec()]);
+        config.tls_server_name = Some(access::authority::SERVER_NAME.to_owned());
+        config.auth_info.token = Some(own.token().into());
+        Ok(kube::Endpoint::new(config)?)
     }
 
     /// The process id and the data directory of the leader of a new cluster.

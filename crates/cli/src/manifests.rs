@@ -179,12 +179,14 @@ impl Sources {
 
     /// Reads all documents of all files, even if none of them has an object.
     pub fn read_allowing_none(&self, namespace: Option<&str>) -> Result<Manifests, CliError> {
+        Manifests::of(self.texts()?, namespace)
+    }
+
+    /// Reads the text of each file, with its name for messages.
+    pub fn texts(&self) -> Result<impl Iterator<Item = Result<(String, String), CliError>>, CliError> {
         let built =
             self.kustomize.iter().map(|dir| Ok((format!("<kustomize {}>", dir.display()), kustomize::build(dir)?)));
-        Manifests::of(
-            list_files(&self.files, self.recursive)?.iter().map(|file| read_text(file)).chain(built),
-            namespace,
-        )
+        Ok(list_files(&self.files, self.recursive)?.into_iter().map(|file| read_text(&file)).chain(built))
     }
 }
 

@@ -23,7 +23,7 @@ impl Connection {
     pub(crate) async fn open(address: SocketAddr, settings: &Settings) -> Result<Self> {
         Ok(match settings.target.protocol() {
             Protocol::Postgresql => {
-                let driver = Postgresql::log_in(connect_tcp(address).await?, settings).await?;
+                let driver = Postgresql::log_in(connect_tcp(address, settings).await?, settings).await?;
                 Self::Postgresql(sql::Session::start(driver, settings).await?)
             }
             Protocol::Mysql => {
@@ -103,7 +103,8 @@ impl Connection {
     }
 }
 
-pub(crate) async fn connect_tcp(address: SocketAddr) -> Result<TcpStream> {
+pub(crate) async fn connect_tcp(address: SocketAddr, settings: &Settings) -> Result<TcpStream> {
+    let address = settings.way_to(address)?;
     let stream = TcpStream::connect(address).await.map_err(|error| Error::new(ErrorKind::Unreachable, error))?;
     stream.set_nodelay(true).map_err(Error::failed)?;
     Ok(stream)

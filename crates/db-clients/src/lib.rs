@@ -23,8 +23,8 @@ mod target;
 #[cfg(test)]
 mod tests;
 
-pub use program::run;
-pub use settings::{Certificate, Data, Isolation, Settings};
+pub use program::{run, serve_streams};
+pub use settings::{Certificate, Data, Isolation, Settings, Tunnels};
 pub use target::{Protocol, Target};
 
 /// The statements that a client sends, each with its purpose. `$TABLE`, `$KEY`, `$VALUE` and `$OLD` stand for the parts that vary.

@@ -3,6 +3,7 @@
 use std::io::{self, BufRead as _, BufReader, Read, Write};
 use std::thread;
 
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::Settings;
@@ -65,14 +66,34 @@ async fn respond(
 ) -> io::Result<()> {
     let mut client = Client::new(settings);
     while let Some(line) = requests.recv().await {
-        let result = match Request::parse(&line, settings.data) {
-            Ok(request) => client.handle(&request).await,
-            Err(error) => Err(error.context("invalid request")),
-        };
-        let mut response = serde_json::to_vec(&Response::new(result, settings.password.as_deref()))?;
-        response.push(b'\n');
-        output.write_all(&response)?;
+        output.write_all(&answer(&mut client, settings, &line).await?)?;
         output.flush()?;
     }
     Ok(())
+}
+
+/// Responds to a request on each line of `input`, within this process.
+///
+/// # Errors
+/// If a stream fails.
+pub async fn serve_streams(
+    settings: &Settings,
+    input: impl AsyncRead + Unpin,
+    mut output: impl AsyncWrite + Unpin,
+) -> io::Result<()> {
+    let (mut client, mut lines) = (Client::new(settings), tokio::io::BufReader::new(input).lines());
+    while let Some(line) = lines.next_line().await? {
+        output.write_all(&Box::pin(answer(&mut client, settings, &line)).await?).await?;
+    }
+    Ok(())
+}
+
+async fn answer(client: &mut Client<'_>, settings: &Settings, line: &str) -> io::Result<Vec<u8>> {
+    let result = match Request::parse(line, settings.data) {
+        Ok(request) => client.handle(&request).await,
+        Err(error) => Err(error.context("invalid request")),
+    };
+    let mut response = serde_json::to_vec(&Response::new(result, settings.password.as_deref()))?;
+    response.push(b'\n');
+    Ok(response)
 }

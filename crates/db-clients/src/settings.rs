@@ -1,13 +1,15 @@
 //! The settings of a client, which are the first line of its input.
 
-use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::str::FromStr;
+use std::sync::Arc;
+use std::{fmt, io};
 
 use serde::{Deserialize, Serialize};
 
 use crate::Target;
+use crate::error::Error;
 
 /// The server of a client, and its data there.
 #[derive(Clone, Serialize, Deserialize)]
@@ -33,6 +35,28 @@ pub struct Settings {
     pub connect_timeout_ms: u64,
     /// Whether each request gets a new connection.
     pub reconnects: bool,
+    /// The way into the pod's network, for a client that does not run in it. It replaces `hosts` and `resolv_conf`.
+    #[serde(skip)]
+    pub tunnels: Option<Arc<dyn Tunnels>>,
+}
+
+/// Connects a client on this machine as if it ran in a pod.
+pub trait Tunnels: Send + Sync {
+    /// The addresses that a name has in the pod.
+    fn resolve(&self, host: &str) -> Vec<IpAddr>;
+
+    /// An address on this machine that leads to a server in the pod's network.
+    ///
+    /// # Errors
+    /// If there is no free port.
+    fn entrance(&self, server: SocketAddr) -> io::Result<SocketAddr>;
+}
+
+impl Settings {
+    /// The address to which the client connects to reach a server.
+    pub(crate) fn way_to(&self, server: SocketAddr) -> Result<SocketAddr, Error> {
+        self.tunnels.as_ref().map_or(Ok(server), |tunnels| tunnels.entrance(server).map_err(Error::failed))
+    }
 }
 
 /// The certificate chain of a client and its private key, in PEM.

@@ -14,6 +14,7 @@ use crate::args::Cli;
 /// The commands that start a cluster. A scenario has fields for the flags of `up`, and `OwnOptions::in_fields` names these.
 const STARTERS: &[&str] = &["up", "check"];
 const RUNNERS: &[&str] = &["experiment run", "experiment search", "experiment random", "check"];
+const IN_KUBERNETES: &[&str] = &["experiment run", "check"];
 const SWEEPERS: &[&str] = &["experiment run", "experiment simulate"];
 const SEARCHERS: &[&str] = &["experiment search", "check"];
 /// Stands for all commands: only global flags are allowed.
@@ -57,6 +58,15 @@ const PRINTED_BY: &[(&str, &str, &[&str])] = &[
     ("lab/src/search/crash_states/", "", &["experiment search"]),
     ("image-pull/", "", &["image pull", "agent", "up", "check"]),
     ("images/", "--tag", &["image load"]),
+    ("kube-cluster/src/lib.rs", "--clean-up", &["check"]),
+    ("kube-cluster/src/helm.rs", "", UNCHECKED),
+    ("kube-cluster/src/actions.rs", "--from-literal", UNCHECKED),
+    ("kube-cluster/src/actions.rs", "--overwrite", UNCHECKED),
+    ("kube-cluster/src/actions.rs", "--dry-run", UNCHECKED),
+    ("kube-cluster/", "", IN_KUBERNETES),
+    ("lab/src/kubernetes.rs", "", IN_KUBERNETES),
+    ("lab/src/local/one_run.rs", "--context", IN_KUBERNETES),
+    ("report/src/lib.rs", "--context", IN_KUBERNETES),
     ("lab/src/check/", "", &["check"]),
     ("lab/src/commands/page/http.rs", "--every", &["fault"]),
     ("lab/src/commands/share/repetition.rs", "cargo install", UNCHECKED),

@@ -14,6 +14,7 @@ mod commands;
 pub mod experiment;
 #[cfg(test)]
 mod golden;
+mod kubernetes;
 pub mod local;
 mod pool;
 mod save;

@@ -156,7 +156,11 @@ pub fn page(outcome: &Outcome) -> String {
         ("Before and after", state(outcome)),
         ("To run it again", again(outcome)),
     ]) + &own_side(outcome);
-    let world = if outcome.simulated { "in the simulator" } else { "with real processes on one machine" };
+    let world = match &outcome.context {
+        Some(context) => &format!("in the Kubernetes of the context {context}"),
+        None if outcome.simulated => "in the simulator",
+        None => "with real processes on one machine",
+    };
     let origin = format!("The Holdfast experiment {}, {world}", outcome.name);
     let back =
         outcome.table_page.as_deref().map(|page| format!("<p><a href='{}'>Back to the table</a></p>", escape(page)));

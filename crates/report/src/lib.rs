@@ -103,6 +103,9 @@ pub struct Outcome {
     /// The command that repeats the run.
     pub again: String,
     simulated: bool,
+    /// The context of the user's Kubernetes, if the run was there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    context: Option<String>,
     seed: u64,
     version: String,
     machine: String,
@@ -197,6 +200,10 @@ impl Outcome {
         let time = |at_ms| relative(timeline, at_ms);
         let verb = if timeline.is_simulated { "experiment simulate" } else { "experiment run" };
         let (file, with) = (shell_word(&timeline.source.path), secrets.hide(&timeline.source.flags()));
+        let context = timeline.inputs.context.clone();
+        let cluster = context
+            .as_ref()
+            .map_or_else(|| cluster.to_owned(), |name| format!(" --context {}", shell_word(name.as_ref())));
         let until_ms = time(facts.ended_ms).max(1);
         // Show a little of the time before the first step, for comparison.
         let since_ms = facts.changes.first().map_or(0, |change| time(change.at_ms)).min(-until_ms / 25);
@@ -231,6 +238,7 @@ impl Outcome {
             state: hide_changes(narrative.objects, &of_secrets),
             again: format!("holdfast {verb} {file}{with} --seed {}{cluster}", timeline.seed),
             simulated: timeline.is_simulated,
+            context,
             seed: timeline.seed,
             version: Some(&*timeline.inputs.version)
                 .filter(|text| !text.is_empty())

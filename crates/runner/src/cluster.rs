@@ -87,6 +87,11 @@ pub trait Cluster: Any + Debug + Send + Sync {
     /// Adds the cluster's log, faults and processes since `run_state.since_ms` to the timeline.
     fn record(&self, timeline: &mut Timeline, run_state: &RunState) -> Result<(), CliError>;
 
+    /// The reason why this cluster cannot do such things, if it cannot.
+    fn lacks(&self, _ability: Ability) -> Option<&'static str> {
+        None
+    }
+
     /// Runs a program on this machine as a client of the cluster, and returns its exit code. Dropping the future kills it.
     fn run_program<'a>(&'a self, _words: &'a [String]) -> LocalBoxFuture<'a, Result<u8, CliError>> {
         Box::pin(async { Err(CliError::refused("this kind of cluster runs no programs")) })
@@ -127,6 +132,21 @@ pub trait Cluster: Any + Debug + Send + Sync {
     fn explain<'a>(&'a self, _action: &'a Action) -> LocalBoxFuture<'a, String> {
         Box::pin(async { String::new() })
     }
+}
+
+/// Something that a cluster can do beyond changing the objects in a namespace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ability {
+    /// Crashing, pausing and partitioning pods.
+    PodFaults,
+    /// Draining one node.
+    Drain,
+    /// Anything that needs a whole cluster for the run alone: cordoning all nodes, and faults of nodes, disks and accounts.
+    Everything,
+}
+
+impl Ability {
+    pub const ALL: [Self; 3] = [Self::PodFaults, Self::Drain, Self::Everything];
 }
 
 /// One execution of a `fault` command.

@@ -27,7 +27,7 @@ pub mod settling;
 mod stage;
 mod steps;
 
-pub use self::cluster::{ClientPods, Cluster, FaultRequest, Member, PlainClient};
+pub use self::cluster::{Ability, ClientPods, Cluster, FaultRequest, Member, PlainClient};
 pub use self::session::{RunOptions, RunState, Session};
 pub use self::stage::Stage;
 

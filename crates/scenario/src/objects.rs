@@ -59,7 +59,7 @@ impl Kind {
 }
 
 impl Target {
-    pub(crate) fn kind_in(&self, snapshot: &Snapshot) -> Option<ObjectKind> {
+    pub fn kind_in(&self, snapshot: &Snapshot) -> Option<ObjectKind> {
         self.kind.resolve(snapshot)
     }
 

@@ -74,6 +74,9 @@ pub struct Facts {
     /// The pods, as `NAMESPACE/NAME`, whose clients disconnected so that a slow shutdown could finish.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub closed_connections: BTreeSet<String>,
+    /// The periods in which Holdfast could not reach a user's Kubernetes. Failed operations in them say nothing about the database.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub disconnections: Vec<crate::spans::Span>,
 }
 
 const fn true_if_absent() -> bool {

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::Timeline;
 use crate::facts::Facts;
 use crate::log::ClusterLog;
+use crate::watch::WatchLog;
 
 /// The directory below which runs are kept, unless another one is named.
 pub const RUNS_DIR: &str = "holdfast-runs";
@@ -110,7 +111,10 @@ pub fn read(
         path.display()
     );
     let RunFile::<Timeline> { servers, mut run, .. } = serde_json::from_slice(&bytes).with_context(|| failed(&path))?;
-    run.log = Some(read_log(&data, &servers, &run.facts)?);
+    run.log = Some(match WatchLog::read(&data)? {
+        Some(log) => Arc::new(log),
+        None => read_log(&data, &servers, &run.facts)?,
+    });
     for history in &mut run.facts.histories {
         let path = dir.join(history.file());
         history.entries = read_history(&path).with_context(|| failed(&path))?.into();

@@ -1,6 +1,7 @@
 //! What happened in a run, in the terms of Kubernetes. A [`Timeline`] is the only input of verdicts and reports, so they are the
 //! same for a local cluster, for the simulator, and for any other cluster that can fill one.
 
+mod decoding;
 pub mod facts;
 pub mod fields;
 pub mod kept;
@@ -12,6 +13,7 @@ pub mod secrets;
 pub mod server;
 pub mod source;
 pub mod spans;
+pub mod watch;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -21,6 +23,7 @@ pub use domain_types::id::Key;
 pub use domain_types::object_kind::{ObjectKind, StoredKind};
 use serde::{Deserialize, Serialize};
 
+pub use self::decoding::decode;
 use self::facts::Facts;
 use self::log::{Change, ClusterLog, MemoryLog, Transition};
 pub use self::objects::{Explanation, ObjectList, ObjectStore, Snapshot};
@@ -125,6 +128,9 @@ pub struct Inputs {
     /// The version of Holdfast. This field and `machine` are empty in runs of earlier releases.
     pub version: String,
     pub machine: String,
+    /// The context of the kubeconfig, if the run was in a user's Kubernetes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub context: Option<String>,
 }
 
 /// A file or a directory that a scenario names.

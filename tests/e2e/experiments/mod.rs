@@ -7,6 +7,7 @@ mod built_in;
 mod check;
 mod check_operators;
 mod confinement;
+mod context;
 mod disks;
 mod events;
 mod faults;

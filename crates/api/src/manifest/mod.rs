@@ -35,7 +35,7 @@ pub use effects::{POLICIES_FEATURE, WithoutEffect, kind_without_effect, without_
 pub use encoding::{EncodingError, decode};
 pub use known::is_kind_elsewhere;
 pub use kubernetes::{broken_rules, check_kept_types, objections_to_change};
-pub use messages::object::{KINDS, Kind, Object, Typed};
+pub use messages::object::{KINDS, Kind, Object, Typed, read as read_typed};
 pub use node::Place;
 pub use output::{ListWriter, list_to_json, list_to_yaml, to_json, to_yaml};
 pub use treatments::kept_field_names;

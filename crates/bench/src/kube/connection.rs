@@ -1,25 +1,29 @@
-//! Requests in JSON, over HTTP/2 with TLS and without compression.
+//! Requests in JSON, without compression.
+//!
+//! kube-rs reads the kubeconfig, and does TLS and authentication. Its own transport is a pool of HTTP/1.1 connections, so it gets
+//! one connection with HTTP/2 instead, as Go's client has.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, bail, ensure};
-use http_body_util::{BodyExt as _, Full};
-use hyper::body::{Bytes, Incoming};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use http_body_util::BodyExt as _;
+use hyper::body::Bytes;
 use hyper::client::conn::http2;
-use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, RETRY_AFTER, USER_AGENT};
-use hyper::{Method, Request, Response, StatusCode, Uri};
+use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderValue, RETRY_AFTER, USER_AGENT};
+use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use kube::client::{Body, ConfigExt as _};
+use kube::config::{KubeConfigOptions, Kubeconfig};
+use kube::{Client, Config};
 use serde_json::Value;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::pki_types::pem::PemObject as _;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
-
-use super::Config;
+use tokio_rustls::rustls::pki_types::ServerName;
+use tower::{BoxError, ServiceBuilder};
 
 /// A request fails if its response takes longer. It is more than the timeout of kube-apiserver.
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -35,7 +39,7 @@ pub(crate) struct Endpoint {
     address: String,
     name: ServerName<'static>,
     tls: TlsConnector,
-    authorization: Option<HeaderValue>,
+    config: Config,
     throttled: AtomicU64,
 }
 
@@ -43,22 +47,35 @@ pub(crate) struct Endpoint {
 #[derive(Clone)]
 pub(crate) struct Connection {
     endpoint: Arc<Endpoint>,
-    sender: http2::SendRequest<Full<Bytes>>,
+    client: Client,
 }
 
 impl Endpoint {
+    /// The server of the current context of a kubeconfig.
+    pub(crate) async fn of_kubeconfig(path: &Path) -> Result<Arc<Self>> {
+        // The source of such an error may quote the file, with its credentials.
+        let file = Kubeconfig::read_from(path)
+            .map_err(|error| anyhow!("{}", error.to_string().lines().next().unwrap_or_default()))?;
+        let mut config = Config::from_custom_kubeconfig(file, &KubeConfigOptions::default()).await?;
+        // A proxy would be measured, too.
+        config.proxy_url = None;
+        Self::new(config)
+    }
+
     pub(crate) fn new(config: Config) -> Result<Arc<Self>> {
-        let uri: Uri = config.server.parse().with_context(|| format!("invalid server {:?}", config.server))?;
-        let host = uri.host().context("the server has no host")?;
-        let name = config.server_name.as_deref().unwrap_or(host.trim_matches(['[', ']']));
-        let bearer = config.token.as_ref().map(|token| HeaderValue::try_from(format!("Bearer {token}")));
+        let uri = &config.cluster_url;
+        let host = uri.host().filter(|_| uri.scheme_str() == Some("https"));
+        let host = host.with_context(|| format!("invalid server {uri}: expected https://HOST[:PORT]"))?;
+        let name = config.tls_server_name.as_deref().unwrap_or(host.trim_matches(['[', ']']));
+        let mut tls = config.rustls_client_config()?;
+        tls.alpn_protocols = vec![b"h2".to_vec()];
         Ok(Arc::new(Self {
+            url: uri.to_string().trim_end_matches('/').to_owned(),
             address: format!("{host}:{}", uri.port_u16().unwrap_or(443)),
             name: ServerName::try_from(name.to_owned()).with_context(|| format!("invalid server name {name:?}"))?,
-            tls: connector(&config)?,
-            authorization: bearer.transpose().context("invalid token")?,
+            tls: Arc::new(tls).into(),
             throttled: AtomicU64::new(0),
-            url: config.server,
+            config,
         }))
     }
 
@@ -70,7 +87,13 @@ impl Endpoint {
     pub(crate) async fn connect(self: &Arc<Self>) -> Result<Connection> {
         let sender =
             in_time(Box::pin(self.handshake())).await.with_context(|| format!("connecting to {}", self.url))?;
-        Ok(Connection { endpoint: Arc::clone(self), sender })
+        let service = ServiceBuilder::new()
+            .layer(self.config.base_uri_layer())
+            .option_layer(self.config.auth_layer()?)
+            .layer(self.config.extra_headers_layer()?)
+            .map_err(BoxError::from)
+            .service_fn(move |request| sender.clone().send_request(request));
+        Ok(Connection { endpoint: Arc::clone(self), client: Client::new(service, "default") })
     }
 
     /// Opens connections, and waits until each has carried a request.
@@ -84,7 +107,7 @@ impl Endpoint {
         Ok(connections)
     }
 
-    async fn handshake(&self) -> Result<http2::SendRequest<Full<Bytes>>> {
+    async fn handshake(&self) -> Result<http2::SendRequest<Body>> {
         let stream = TcpStream::connect(&self.address).await?;
         stream.set_nodelay(true)?;
         let stream = self.tls.connect(self.name.clone(), stream).await?;
@@ -139,22 +162,16 @@ impl Connection {
     }
 
     /// Returns the body of a `GET` before it has arrived.
-    pub(super) async fn stream(&self, path: &str) -> Result<Incoming> {
+    pub(super) async fn stream(&self, path: &str) -> Result<Body> {
         let response = in_time(Box::pin(self.send(&Method::GET, path, Bytes::new(), &[]))).await;
         response.map(Response::into_body).with_context(|| format!("GET {}{path}", self.endpoint.url))
     }
 
-    async fn send(
-        &self,
-        method: &Method,
-        path: &str,
-        body: Bytes,
-        allowed: &[StatusCode],
-    ) -> Result<Response<Incoming>> {
+    async fn send(&self, method: &Method, path: &str, body: Bytes, allowed: &[StatusCode]) -> Result<Response<Body>> {
         let began_at = Instant::now();
         loop {
             let request = self.request(method, path, body.clone())?;
-            let response = self.sender.clone().send_request(request).await?;
+            let response = self.client.send(request).await?;
             let status = response.status();
             if status.is_success() || allowed.contains(&status) {
                 return Ok(response);
@@ -168,58 +185,28 @@ impl Connection {
         }
     }
 
-    fn request(&self, method: &Method, path: &str, body: Bytes) -> Result<Request<Full<Bytes>>> {
+    fn request(&self, method: &Method, path: &str, body: Bytes) -> Result<Request<Body>> {
         let content_type = if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
-        let mut request = Request::builder()
+        let request = Request::builder()
             .method(method)
-            .uri(format!("{}{path}", self.endpoint.url))
+            .uri(path)
             .header(USER_AGENT, HeaderValue::from_static("holdfast-bench"))
             .header(ACCEPT, HeaderValue::from_static("application/json"))
             .header(CONTENT_TYPE, HeaderValue::from_static(content_type));
-        if let Some(authorization) = &self.endpoint.authorization {
-            request = request.header(AUTHORIZATION, authorization);
-        }
-        Ok(request.body(Full::new(body))?)
+        Ok(request.body(body.into())?)
     }
-}
-
-#[expect(deprecated, reason = "`ring` is the provider of the whole program; the crate `access` says why")]
-fn connector(config: &Config) -> Result<TlsConnector> {
-    let mut roots = RootCertStore::empty();
-    for certificate in certificates(&config.authority).context("invalid certificate-authority")? {
-        roots.add(certificate).context("invalid certificate-authority")?;
-    }
-    let builder = ClientConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots);
-    let mut tls = match &config.identity {
-        Some((certificate, key)) => {
-            let chain = certificates(certificate).context("invalid client-certificate")?;
-            let key = PrivateKeyDer::from_pem_slice(key).context("invalid client-key")?;
-            builder.with_client_auth_cert(chain, key).context("invalid client-certificate or client-key")?
-        }
-        None => builder.with_no_client_auth(),
-    };
-    tls.alpn_protocols = vec![b"h2".to_vec()];
-    Ok(Arc::new(tls).into())
-}
-
-fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>> {
-    let certificates = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>()?;
-    ensure!(!certificates.is_empty(), "expected a certificate in PEM");
-    Ok(certificates)
 }
 
 async fn in_time<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     timeout(TIMEOUT, work).await.with_context(|| format!("no response after {TIMEOUT:?}"))?
 }
 
-async fn read(response: Response<Incoming>) -> Result<Bytes> {
+async fn read(response: Response<Body>) -> Result<Bytes> {
     Ok(response.into_body().collect().await?.to_bytes())
 }
 
 /// The pause that a 429 asks for.
-fn retry_after(response: &Response<Incoming>) -> Option<Duration> {
+fn retry_after(response: &Response<Body>) -> Option<Duration> {
     let seconds = response.headers().get(RETRY_AFTER)?.to_str().ok()?.parse().ok()?;
     (response.status() == StatusCode::TOO_MANY_REQUESTS).then_some(Duration::from_secs(seconds))
 }

@@ -1,11 +1,9 @@
-//! A small client of the Kubernetes API. It shares the processor with the servers, so it decodes only the fields that it needs.
+//! The requests of benchmarks to a Kubernetes API. Their client shares the processor with the servers, so it decodes only the fields that it needs.
 
-mod config;
 mod connection;
 pub(crate) mod objects;
 mod watch;
 
-pub(crate) use config::Config;
 pub(crate) use connection::{Connection, Endpoint};
 pub(crate) use watch::Watch;
 

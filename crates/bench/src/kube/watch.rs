@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result, ensure};
 use http_body_util::BodyExt as _;
-use hyper::body::Incoming;
+use kube::client::Body;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::collections::VecDeque;
@@ -12,7 +12,7 @@ use super::Connection;
 
 /// The stream of the states of an object.
 pub(crate) struct Watch {
-    body: Incoming,
+    body: Body,
     unread: VecDeque<u8>,
 }
 

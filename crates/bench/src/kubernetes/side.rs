@@ -11,7 +11,7 @@ use console::error::CliError;
 use super::namespace;
 use crate::Common;
 use crate::cluster::Cluster;
-use crate::kube::{Config, Endpoint};
+use crate::kube::Endpoint;
 use crate::machine::Usage;
 
 /// A cluster under measurement.
@@ -33,7 +33,7 @@ impl Side {
     }
 
     pub(super) async fn join(kubeconfig: &Path, pids: &[u32]) -> Result<Self, CliError> {
-        let endpoint = Config::read(kubeconfig).and_then(Endpoint::new);
+        let endpoint = Endpoint::of_kubeconfig(kubeconfig).await;
         let endpoint = endpoint.with_context(|| format!("cannot use the kubeconfig {}", kubeconfig.display()))?;
         Self::connect(endpoint, pids.to_vec(), None).await
     }

@@ -14,7 +14,7 @@ pub mod delete;
 pub(crate) mod describe;
 pub(crate) mod diff;
 pub mod down;
-pub(crate) mod drain;
+pub mod drain;
 pub(crate) mod edit;
 pub(crate) mod events;
 pub mod example;

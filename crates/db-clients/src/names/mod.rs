@@ -29,6 +29,9 @@ pub(crate) async fn resolve(settings: &Settings, host: &str) -> Result<Vec<IpAdd
     if let Ok(address) = host.parse() {
         return Ok(vec![address]);
     }
+    if let Some(tunnels) = &settings.tunnels {
+        return Ok(tunnels.resolve(host));
+    }
     let hosts = read_file(&settings.hosts).map_err(|error| Error::failed(error).context("the pod's /etc/hosts"))?;
     let addresses = find_in_hosts(&hosts, host);
     if !addresses.is_empty() {

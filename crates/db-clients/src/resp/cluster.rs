@@ -87,7 +87,7 @@ impl Cluster {
     async fn link_to(&mut self, server: SocketAddr) -> Result<&mut Link> {
         if self.links.get(&server).is_none_or(Link::is_closed) {
             let opening = async {
-                let mut link = Link::log_in(connect_tcp(server).await?, &self.settings).await?;
+                let mut link = Link::log_in(connect_tcp(server, &self.settings).await?, &self.settings).await?;
                 link.run_before(&self.settings).await?;
                 Ok(link)
             };

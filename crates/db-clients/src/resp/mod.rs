@@ -40,7 +40,7 @@ pub(crate) struct Session {
 impl Session {
     pub(crate) async fn start(address: SocketAddr, settings: &Settings) -> Result<Self> {
         let mut session = Self {
-            link: Link::log_in(connect_tcp(address).await?, settings).await?,
+            link: Link::log_in(connect_tcp(address, settings).await?, settings).await?,
             cluster: None,
             commands: Commands { prefix: settings.table.clone() },
             is_ready: true,

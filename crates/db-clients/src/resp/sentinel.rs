@@ -14,7 +14,7 @@ use crate::{Settings, names};
 
 /// A Sentinel gets the login of the servers only if it demands one, because it rejects a password that it does not need.
 pub(crate) async fn primary(sentinel: SocketAddr, name: &str, settings: &Settings) -> Result<SocketAddr> {
-    let mut link = Link::open(connect_tcp(sentinel).await?, settings).await?;
+    let mut link = Link::open(connect_tcp(sentinel, settings).await?, settings).await?;
     match link.call(command(&["PING"])).await {
         Err(error) if error.kind == ErrorKind::Denied => link.authenticate(settings).await?,
         result => drop(result?),
@@ -43,7 +43,7 @@ pub(crate) async fn primary(sentinel: SocketAddr, name: &str, settings: &Setting
 /// The address of a primary, if the load has prepared its data there.
 async fn with_data(sentinel: &mut Link, name: &str, settings: &Settings) -> Result<SocketAddr> {
     let address = address_of(sentinel, name, settings).await?;
-    let mut link = Link::log_in(connect_tcp(address).await?, settings).await?;
+    let mut link = Link::log_in(connect_tcp(address, settings).await?, settings).await?;
     if let Some(database) = &settings.target.database {
         link.call(command(&["SELECT", database])).await?;
     }

@@ -42,6 +42,7 @@ pub(crate) struct Mysql {
 
 impl Mysql {
     pub(crate) async fn connect(address: SocketAddr, settings: &Settings) -> Result<Self> {
+        let address = settings.way_to(address)?;
         let options = OptsBuilder::default()
             .ip_or_hostname(address.ip().to_string())
             .tcp_port(address.port())

@@ -27,6 +27,7 @@ pub(super) fn settings(url: &str, data: Data) -> Settings {
         resolv_conf: "/nonexistent".into(),
         connect_timeout_ms: 30_000,
         reconnects: false,
+        tunnels: None,
         certificate: None,
     }
 }

@@ -29,6 +29,8 @@ const KEYS_NAMED_MAX: usize = 20;
 pub(super) struct Earlier {
     /// The first releases had no profiles.
     profile: Option<String>,
+    /// `None` for a local check.
+    pub(super) context: Option<String>,
     rows: Vec<Outcome>,
     #[serde(skip)]
     dir: PathBuf,
@@ -86,6 +88,8 @@ enum Change {
     Slower,
     StillFails,
     Same,
+    /// Another cluster has come to another conclusion.
+    Differs,
     /// One side has no verdict.
     Unknown,
 }
@@ -178,8 +182,14 @@ impl Earlier {
         self.values.as_ref().is_some_and(|earlier| !earlier.differing_keys(&target.values).is_empty())
     }
 
-    pub(super) fn compare(&self, rows: &[Row], target: &Target, profile: &str) -> serde_json::Result<Comparison> {
-        let mut compared = Vec::new();
+    pub(super) fn compare(
+        &self,
+        rows: &[Row],
+        target: &Target,
+        profile: &str,
+        context: Option<&str>,
+    ) -> serde_json::Result<Comparison> {
+        let (mut compared, is_other_cluster) = (Vec::new(), self.context.as_deref() != context);
         for row in rows {
             let after: Outcome = serde_json::from_value(serde_json::to_value(row)?)?;
             let before = self.row(row.event);
@@ -187,6 +197,8 @@ impl Earlier {
                 continue;
             }
             let change = match before.map_or(Change::Unknown, |before| before.change_to(&after)) {
+                Change::Mended | Change::Broken if is_other_cluster => Change::Differs,
+                Change::StillFails | Change::Slower if is_other_cluster => Change::Same,
                 // No data was checked.
                 Change::Mended if target.pods.protocol.is_none() => Change::Unknown,
                 change => change,
@@ -211,7 +223,7 @@ impl Earlier {
                 title: Event::NO_FAULT.title(target),
                 before: before.words(None),
                 after: "passed".to_owned(),
-                change: Change::Mended,
+                change: if is_other_cluster { Change::Differs } else { Change::Mended },
                 luck: None,
             };
             compared.insert(0, row);
@@ -227,6 +239,11 @@ impl Earlier {
                 "only the upgrade from the earlier values fails, so the fix is one for new installations".to_owned(),
             );
         }
+        let place =
+            |context: Option<&str>| context.map_or("a local cluster".to_owned(), |name| format!("the context {name}"));
+        notes.extend(
+            is_other_cluster.then(|| format!("before: {}; after: {}", place(self.context.as_deref()), place(context))),
+        );
         let earlier_profile = self.profile.as_deref().unwrap_or("quick");
         notes.extend(
             (earlier_profile != profile).then(|| format!("the earlier check had the profile {earlier_profile}")),
@@ -269,6 +286,7 @@ impl ComparedRow {
             Change::Slower => "slower",
             Change::StillFails => "still fails",
             Change::Same => "the same",
+            Change::Differs => "DIFFERS",
             Change::Unknown => "-",
         };
         let luck = self.luck.as_ref().map(|luck| format!("; by luck {luck}")).unwrap_or_default();

@@ -14,6 +14,7 @@ use console::print::{self, some_names};
 use futures_util::future::join_all;
 use report::output;
 use report::secrets::{credentials_among, values_in_objects};
+use runner::Ability;
 use runner::installed::{Installed, Probe};
 use runner::objects::{Objects, Workload};
 use scenario::entrance::ApplicationPod;
@@ -69,6 +70,8 @@ pub(super) struct Target {
     pub(super) waits: Vec<PlannedStep>,
     pub(super) disk_faults: DiskFaults,
     pub(super) has_volumes: bool,
+    /// What the cluster cannot do, each with the reason.
+    pub(super) lacks: Vec<(Ability, &'static str)>,
     /// Whether pods have networks of their own.
     pub(super) has_networks: bool,
     pub(super) entrance: Option<Entrance>,
@@ -193,7 +196,13 @@ impl Discovery<'_> {
         let objects = Objects::new(&snapshot)?;
         let mut target = Target {
             adopts_fix: self.job.adopts_fix,
-            has_volumes: !snapshot.keys(ObjectKind::PersistentVolume).is_empty(),
+            has_volumes: [ObjectKind::PersistentVolume, ObjectKind::PersistentVolumeClaim]
+                .into_iter()
+                .any(|kind| !snapshot.keys(kind).is_empty()),
+            lacks: Ability::ALL
+                .into_iter()
+                .filter_map(|one| Some((one, self.installed.cluster().lacks(one)?)))
+                .collect(),
             has_networks: self.installed.cluster().has_pod_networks(),
             disk_faults: DiskFaults::from_volumes(&snapshot),
             ..Target::default()
@@ -202,7 +211,7 @@ impl Discovery<'_> {
         target.operator = Box::pin(Operator::find(self.installed, &objects, &target.pods)).await?;
         target.found.extend(target.operator.as_ref().map(Operator::describe));
         if target.has_volumes {
-            target.found.push(self.job.class.clone());
+            target.found.extend(self.job.class.clone());
         }
         self.show(&target.found).await;
         let shown = target.found.len();
@@ -241,10 +250,11 @@ impl Discovery<'_> {
         if self.first.is_none() {
             target.lasting_pods = untried::lasting_pods(&snapshot);
             target.untried.extend(untried::of_installation(&objects, &snapshot));
-            target.untried.extend(self.release.objections().map(Untried::doubt));
+            let is_local = self.job.kubernetes.is_none();
+            target.untried.extend(self.release.objections().filter(|_| is_local).map(Untried::doubt));
             let is_sql =
                 target.pods.protocol.as_ref().is_some_and(|(one, _)| ["mysql", "postgresql"].contains(&&*one.name));
-            if is_sql && target.has_volumes && !args.cluster.lost_and_found {
+            if is_local && is_sql && target.has_volumes && !args.cluster.lost_and_found {
                 let why = "ext4 disks have it, and the database may refuse it; --lost-and-found tries that";
                 target.untried.push(Untried::note(format!("a directory lost+found in new volumes: {why}")));
             }

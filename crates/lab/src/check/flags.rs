@@ -12,6 +12,7 @@ use report::config_maps::ShowConfig;
 use scenario::database::SecretKey;
 
 use super::events::Event;
+use crate::kubernetes::{self, KubernetesFlags};
 
 const HELM: &str = "Helm options";
 const DATABASE: &str = "Options that override detected settings";
@@ -21,7 +22,7 @@ const CLUSTER: &str = "Cluster options";
 pub struct Check {
     /// A chart, as `helm install` takes it; or a file or a directory with manifests. Several are installed in turn, such as an operator
     /// and its database. The flags are for the last; quote an earlier one with its own, as in './operator -n system -f values.yaml'.
-    #[arg(value_name = "CHART", required = true)]
+    #[arg(value_name = "CHART", required_unless_present = "clean_up")]
     pub(super) charts: Vec<String>,
     /// Also try the upgrade from this chart, from this version of the same chart, or from these manifests.
     #[arg(long, value_name = "CHART")]
@@ -45,7 +46,7 @@ pub struct Check {
     #[arg(long, value_name = "LOAD", env = "HOLDFAST_OVERLOAD_AT", default_value_t = 10)]
     pub(super) overload_at: u32,
     /// Number of clusters that try events in parallel [default: two for each processor, at most 4, as far as the memory allows].
-    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=32))]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=32), conflicts_with = "context")]
     pub(super) jobs: Option<u8>,
     /// How long the pods may take to become ready, and Helm may wait for a hook [default: 5m at the installation, 2m for a set of plain manifests, and 1m without progress after an event].
     #[arg(long = "timeout", value_name = "TIME", value_parser = duration::parse_ms)]
@@ -63,7 +64,7 @@ pub struct Check {
     #[arg(long, value_name = "FILE")]
     pub(super) save: Option<PathBuf>,
     /// Afterwards, search that scenario for other failures, for this long.
-    #[arg(long = "search", value_name = "TIME", value_parser = duration::parse_ms, conflicts_with = "output")]
+    #[arg(long = "search", value_name = "TIME", value_parser = duration::parse_ms, conflicts_with_all = ["output", "context"])]
     pub(super) search_ms: Option<u64>,
     /// Output format [default: a table].
     #[arg(short, long, value_enum)]
@@ -86,6 +87,11 @@ pub struct Check {
     pub(super) database: DatabaseFlags,
     #[command(flatten, next_help_heading = CLUSTER)]
     pub(super) cluster: ClusterFlags,
+    #[command(flatten, next_help_heading = kubernetes::HEADING)]
+    pub(super) kubernetes: KubernetesFlags,
+    /// Remove what killed checks and runs have left in that cluster, or only in the namespace of -n.
+    #[arg(long, requires = "context", conflicts_with = "charts", help_heading = kubernetes::HEADING)]
+    pub(super) clean_up: bool,
 }
 
 /// A stage before the last.
@@ -196,6 +202,7 @@ pub(super) struct DatabaseFlags {
 }
 
 #[derive(Debug, Args)]
+#[group(conflicts_with = "context")]
 pub(super) struct ClusterFlags {
     /// Number of nodes for the release. A further one is kept for the application.
     #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..))]

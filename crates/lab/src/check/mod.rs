@@ -91,25 +91,33 @@ struct Job<'a> {
     accepted: BTreeSet<String>,
     /// The check of `--compare`.
     earlier: Option<Earlier>,
+    /// Whether a local cluster gives pods privileges.
     allows_privileged: bool,
+    /// The user's cluster, in place of local ones.
+    kubernetes: Option<kube_cluster::Options>,
     profile: Profile,
-    /// The storage class of the claims that name none.
-    class: Found,
+    /// The storage class of the claims that name none, in a local cluster.
+    class: Option<Found>,
     /// It gets the table, and the scenario and the report of each row.
     dir: PathBuf,
 }
 
 pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError> {
     globals.refuse_past()?;
-    if globals.cluster.as_ref().is_some_and(|name| !name.is_empty()) {
+    if let Some(context) = args.kubernetes.context.as_ref().filter(|_| args.clean_up) {
+        return Box::pin(kube_cluster::clean_up(context, globals.namespace.as_deref())).await;
+    }
+    if globals.cluster.as_ref().is_some_and(|name| !name.is_empty()) && args.kubernetes.context.is_none() {
         print::note("note: check starts its own clusters, and ignores the cluster that you named");
     }
     let job = Job::new(args, globals.namespace.as_deref()).map_err(with_code(Failure::Usage))?;
     let mut table = Table::new(job.release.name(), job.profile, job.dir.clone());
+    table.context.clone_from(&args.kubernetes.context);
+    table.cluster_flags = args.kubernetes.words(args.privileged);
     // A process that is killed must not leave the results of an earlier one.
     let unfinished = CliError::refused("holdfast was killed before the check had a result");
     job.write_refusal(&unfinished).map_err(with_code(Failure::Usage))?;
-    print::note(format!("profile: {}", job.profile.name()));
+    job.announce();
     let result = async {
         let target = runner::run_events(&job, &mut table);
         let target = target.or_else(|error| job.write_refusal(&error).and(Err(error)))?;
@@ -134,7 +142,8 @@ pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError>
         table.must_try_all = args.only_failed;
         table.finish(&job.accepted);
         if let Some(earlier) = &job.earlier {
-            table.comparison = Some(earlier.compare(&table.rows, &target, job.profile.name())?);
+            table.comparison =
+                Some(earlier.compare(&table.rows, &target, job.profile.name(), table.context.as_deref())?);
         }
         job.publish(&table)?;
         let saved = saved?;
@@ -149,7 +158,10 @@ pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError>
 
 impl<'a> Job<'a> {
     fn new(args: &'a Check, namespace: Option<&'a str>) -> Result<Self, CliError> {
-        let (release, former) = Stages::of(args, namespace)?;
+        let kubernetes = args.kubernetes.options(args.privileged);
+        let new_namespace = kubernetes.as_ref().map(|_| format!("holdfast-{:06x}", fastrand::u32(..1 << 24)));
+        let (release, former) =
+            Stages::of(args, namespace, namespace.filter(|_| kubernetes.is_some()).or(new_namespace.as_deref()))?;
         if let Some(labels) = &args.database.selector {
             api::selector::Selector::parse(labels).map_err(|error| CliError::usage(format!("--selector: {error}")))?;
         }
@@ -167,7 +179,8 @@ impl<'a> Job<'a> {
                 return Err(CliError::usage("--only-failed: the upgrade has failed, and needs --upgrade-from"));
             }
         }
-        let has_fix = former.is_none() && earlier.as_ref().is_some_and(Earlier::has_failure);
+        let has_fix = former.is_none()
+            && earlier.as_ref().is_some_and(|one| one.has_failure() && one.context == args.kubernetes.context);
         let before_fix = args.compare.as_deref().filter(|_| has_fix).and_then(|dir| release.as_checked_in(dir));
         let adopts_fix = before_fix.is_some();
         let former = former.or(before_fix);
@@ -179,8 +192,9 @@ impl<'a> Job<'a> {
         Ok(Self {
             protocols: protocols::candidates(&args.database)?,
             accepted: crate::accepted::read(&args.accept, args.accept_file.as_deref(), events::validate_accepted)?,
-            class: default_class(args.cluster.storage_class),
-            allows_privileged: args.privileged.consent()?,
+            class: kubernetes.is_none().then(|| default_class(args.cluster.storage_class)),
+            allows_privileged: kubernetes.is_none() && args.privileged.consent()?,
+            kubernetes,
             profile: args.cluster.profile.into(),
             dir: kept::create_dir(out, &format!("{}-check", release.name()))
                 .context("creating a directory for the results; --out names another")?,
@@ -191,6 +205,25 @@ impl<'a> Job<'a> {
             adopts_fix,
             namespace,
         })
+    }
+
+    /// Says where the check runs. In a user's cluster, it also says what the check is going to do.
+    fn announce(&self) {
+        let Some(options) = &self.kubernetes else { return print::note(format!("profile: {}", self.profile.name())) };
+        let is_allowed = |event: &Event| event.ability().is_none_or(|ability| options.lacks(ability).is_none());
+        let events: BTreeSet<Event> = self.runs().into_iter().filter(is_allowed).collect();
+        let events: Vec<String> = events.iter().map(Event::to_string).collect();
+        print::note(format!("context: {}", options.context));
+        print::note(
+            "it installs the release and a pod for an application, writes to the database, and removes all of it afterwards",
+        );
+        print::note(format!("events, as far as they fit the release: {}", events.join(", ")));
+        if options.allows_privileged {
+            print::note("it starts a privileged pod on each node that runs a pod of the release");
+        }
+        if options.allows_drain {
+            print::note("for a drain, it cordons one node until the release's pods have left it");
+        }
     }
 
     /// The event of each run. All first runs come before the second ones.

@@ -132,7 +132,15 @@ impl Row {
         let recovery = || judgement.findings().filter(|one| !one.is_met && one.text.ends_with(RECOVERS));
         details.extend(recovery().flat_map(|one| &one.details).map(|line| consistency::shorten(line, LINE_CHARS_MAX)));
         let (application_lost_writes, whose) = application::losses(judgement, run).unzip();
-        let outage = application::outage(run);
+        let disconnected_ms: u64 = run.facts.disconnections.iter().map(|span| span.end - span.start).sum();
+        let has_times = run.facts.disconnections.is_empty();
+        details.extend((!has_times).then(|| {
+            format!(
+                "the connection to the API server was broken for {}, so the times are unknown",
+                timeline::facts::seconds(disconnected_ms)
+            )
+        }));
+        let outage = application::outage(run).filter(|_| has_times);
         let (hold, run_state) =
             (event == Event::LOSE_NODE).then(|| application::hold(run, &target.pods)).flatten().unzip();
         details.extend(whose.flatten());
@@ -163,8 +171,8 @@ impl Row {
             hold,
             lost_writes: writes.map(|counts| counts.lost),
             acknowledged_writes: writes.map(|counts| counts.acknowledged),
-            longest_without_write: measures::longest_without_write(run),
-            until_ready: measures::until_ready(run, &target.pods, first_ms),
+            longest_without_write: measures::longest_without_write(run).filter(|_| has_times),
+            until_ready: measures::until_ready(run, &target.pods, first_ms).filter(|_| has_times),
             causes: judgement.causes.clone(),
             doubt: untried::of_run(run, &hit_pods),
             hit_pods,

@@ -81,7 +81,8 @@ pub(super) fn run_events(job: &Job<'_>, table: &mut Table) -> Result<Target, Cli
         keeping: Mutex::default(),
         is_interrupted: AtomicBool::new(false),
         overload: OnceLock::new(),
-        jobs: schedule::wanted_jobs(job.args.jobs),
+        // A user's cluster has one installation at a time.
+        jobs: if job.kubernetes.is_some() { 1 } else { schedule::wanted_jobs(job.args.jobs) },
         available_kib: schedule::available_kib(),
     };
     with_pool(async |pool| {
@@ -239,6 +240,7 @@ impl Installing<'_> {
         let release = former.unwrap_or(&job.release);
         let purpose = match (former, &first) {
             (Some(_), _) => " for the upgrade",
+            (None, Some(_)) if job.kubernetes.is_some() => " again",
             (None, Some(_)) => " in another cluster",
             (None, None) => "",
         };
@@ -272,6 +274,7 @@ impl Installing<'_> {
                 .await
         };
         let options = stage::Options {
+            kubernetes: job.kubernetes.as_ref(),
             records_volumes: false,
             // Only a signal stops the first installation.
             records_interrupted: first.is_none(),

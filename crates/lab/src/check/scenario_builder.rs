@@ -103,8 +103,8 @@ fn installation(job: &Job<'_>, release: &Stages, dir: &Path, later: &[PlannedSte
             cluster[field] = values.into();
         }
     }
-    if job.class.value != super::STANDARD_CLASS {
-        cluster[CLASS_FIELD] = job.class.value.as_str().into();
+    if let Some(class) = job.class.as_ref().filter(|class| class.value != super::STANDARD_CLASS) {
+        cluster[CLASS_FIELD] = class.value.as_str().into();
     }
     if job.allows_privileged {
         cluster["allow-privileged"] = true.into();

@@ -25,7 +25,13 @@ pub(super) struct Stages {
 
 impl Stages {
     /// The stages of a command line, and those before its upgrade.
-    pub(super) fn of(args: &Check, namespace: Option<&str>) -> Result<(Self, Option<Self>), CliError> {
+    ///
+    /// `namespace` is that of the last stage, and `fallback` that of each stage that names none.
+    pub(super) fn of(
+        args: &Check,
+        namespace: Option<&str>,
+        fallback: Option<&str>,
+    ) -> Result<(Self, Option<Self>), CliError> {
         let (last, earlier) = args.charts.split_last().expect("invariant: clap demands one");
         let mut pairs = Vec::new();
         for (index, text) in earlier.iter().enumerate() {
@@ -33,11 +39,12 @@ impl Stages {
             let in_stage =
                 |error: CliError| CliError { message: format!("stage {number}: {}", error.message), ..error };
             let line = parse_line(text).map_err(CliError::usage).map_err(in_stage)?;
-            let release = Release::new(&line.chart, &line.helm, line.namespace.as_deref()).map_err(in_stage)?;
+            let release =
+                Release::new(&line.chart, &line.helm, line.namespace.as_deref().or(fallback)).map_err(in_stage)?;
             let release = release.named_by_default(&format!("stage-{number}"));
             pairs.push((release.before_upgrade(line.upgrade_from.as_deref()).map_err(in_stage)?, release));
         }
-        let release = Release::new(last, &args.helm, namespace)?;
+        let release = Release::new(last, &args.helm, namespace.or(fallback))?;
         pairs.push((release.before_upgrade(args.upgrade_from.as_deref())?, release));
         let upgrades: Vec<usize> = (0..pairs.len()).filter(|index| pairs[*index].0.is_some()).collect();
         if upgrades.len() > 1 {
@@ -143,7 +150,7 @@ mod tests {
         }
         let prefix = format!("{}/", dir.path().display());
         let Line { check } = Line::parse_from(["check"].iter().chain(words).map(|word| word.replace('@', &prefix)));
-        let (new, former) = Stages::of(&check, Some("shop"))?;
+        let (new, former) = Stages::of(&check, Some("shop"), None)?;
         let mut steps = former.as_ref().unwrap_or(&new).installation(dir.path(), None);
         steps.extend(former.map(|_| new.upgrade(dir.path(), None)));
         let text = |step: PlannedStep| {

@@ -111,6 +111,7 @@ pub(crate) async fn run(address: &ClusterAddress, args: &Random, is_named: bool)
         address,
         &source,
         Options {
+            kubernetes: None,
             times: None,
             seed: None,
             results: &args.results,

@@ -1,4 +1,4 @@
-//! `experiment run`: runs a scenario on a local cluster, or shrinks it.
+//! `experiment run`: runs a scenario on a local cluster or in a Kubernetes, or shrinks it.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -12,6 +12,7 @@ use scenario::archive::{Archive, is_archive};
 use scenario::{Parameters, open_source};
 use timeline::source::Source;
 
+use crate::kubernetes::{self, KubernetesFlags};
 use crate::local::rounds::{Options, Results, run_source, write_junit};
 use crate::search::{self, Shrinking};
 use crate::sweep;
@@ -54,6 +55,8 @@ pub struct Run {
     /// Describe a cluster that cannot be removed in this file, for a search.
     #[arg(long, value_name = "FILE", hide = true)]
     left_behind: Option<PathBuf>,
+    #[command(flatten, next_help_heading = kubernetes::HEADING)]
+    kubernetes: KubernetesFlags,
 }
 
 pub(crate) async fn run(address: &ClusterAddress, args: &Run, is_named: bool) -> Result<(), CliError> {
@@ -64,10 +67,16 @@ pub(crate) async fn run(address: &ClusterAddress, args: &Run, is_named: bool) ->
         results: &args.results,
         is_named,
         privileged,
+        kubernetes: args.kubernetes.options(privileged),
         left_behind: args.left_behind.as_deref(),
         archive: None,
     };
     let can_sweep = !args.shrink && !is_archive(&args.file) && args.allow_registry.is_empty();
+    if options.kubernetes.is_some() && (!can_sweep || is_named) {
+        return Err(CliError::usage(
+            "--context works neither with --cluster, HOLDFAST_CLUSTER and --shrink, nor with an archive",
+        ));
+    }
     if args.sweep.are_given() && !can_sweep {
         return Err(CliError::usage("--sweep and --resume work neither with --shrink nor with an archive"));
     }
@@ -100,8 +109,8 @@ pub(crate) async fn run(address: &ClusterAddress, args: &Run, is_named: bool) ->
 
 async fn run_sweep(args: &Run, plan: &sweep::Plan<'_>, is_named: bool) -> Result<(), CliError> {
     let Results { out, junit, keep_volumes, config, .. } = &args.results;
-    if is_named || junit.is_some() || args.shrinking.has_own_flags() {
-        let flags = "--cluster, HOLDFAST_CLUSTER, --junit, --save, --shrink-for and --repeats do not work in a sweep";
+    if is_named || args.kubernetes.context.is_some() || junit.is_some() || args.shrinking.has_own_flags() {
+        let flags = "--cluster, HOLDFAST_CLUSTER, --context, --junit, --save, --shrink-for and --repeats do not work in a sweep";
         return Err(CliError::usage(flags).hint("--times repeats each combination, and --with chooses one"));
     }
     let keep_volumes = keep_volumes.and_then(|when| when.to_possible_value());

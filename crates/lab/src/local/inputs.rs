@@ -86,6 +86,7 @@ pub(super) fn gather(
         directories: directories.chain(std::env::home_dir()).collect(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         machine: report::machine(),
+        context: None,
     };
     let run = Timeline { source: source.clone(), inputs, ..Timeline::default() };
     output::learn_run(&RunSecrets::gather(&run, scenario, &[]));

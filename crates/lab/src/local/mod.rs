@@ -30,6 +30,7 @@ mod recording;
 mod requirements;
 pub(crate) mod rounds;
 mod secret_watch;
+mod site;
 pub(crate) mod stage;
 pub mod supervisor;
 mod tools;

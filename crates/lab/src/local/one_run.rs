@@ -1,6 +1,5 @@
-//! One run of a scenario on a local cluster: it is carried out, recorded, judged and kept, however far it gets.
+//! One run of a scenario on a real cluster: it is carried out, recorded, judged and kept, however far it gets.
 
-use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -10,7 +9,7 @@ use console::print;
 use local_cluster::Layout;
 use report::Outcome;
 use report::junit::Suite;
-use runner::{RunOptions, RunState, Session, Stage, container_logs, now_ms};
+use runner::{Cluster as _, RunOptions, RunState, Session, Stage, container_logs, now_ms};
 use scenario::Scenario;
 use scenario::cluster_options::ClusterOptions;
 use scenario::confinement::{Confinement, check_pods};
@@ -26,18 +25,17 @@ use verdict::Conclusion;
 use super::cluster::LocalCluster;
 use super::kept_volumes::{self, KeepVolumes};
 use super::operator_command::OperatorCommand;
-use super::own_cluster::OwnCluster;
 use super::preparation::Preparation;
 use super::recording::{self, WholeLogs};
 use super::rounds::Results;
+use super::site::Site;
 
 /// Ends when a signal asks this process to end. It must not be polled after that.
 pub(super) type Interrupt<'a> = Pin<&'a mut dyn Future<Output = u8>>;
 
 pub(super) struct Experiment<'a> {
     pub(super) options: RunOptions,
-    pub(super) dir: PathBuf,
-    pub(super) own: Option<&'a OwnCluster>,
+    pub(super) site: &'a Site,
     pub(super) applied: &'a Applied,
 }
 
@@ -53,7 +51,8 @@ pub(super) struct Ended {
 
 /// A run whose setup has begun.
 pub(super) struct Started {
-    pub(super) cluster: Arc<LocalCluster>,
+    /// `None` in a Kubernetes.
+    local: Option<Arc<LocalCluster>>,
     pub(super) session: Session,
     command: Option<OperatorCommand>,
 }
@@ -94,12 +93,12 @@ impl Experiment<'_> {
         if run_state.abort.is_none() {
             run_state.abort = Box::pin(self.execute(&mut started, &mut run_state, interrupt)).await.err();
         }
-        let cluster = Arc::clone(&started.cluster);
+        let local = started.local.clone();
         started.finish(&mut run_state.facts).await?;
         if run_state.abort.is_some() {
             container_logs::print_ends(&run_state.facts.container_logs);
         }
-        self.conclude(run_state, results, Some(&cluster)).await
+        self.conclude(run_state, results, local.as_deref()).await
     }
 
     /// Starts the cluster, runs the setup, and resolves the picks. A failure is noted in `run_state`, and gives `None` if it came before
@@ -112,13 +111,28 @@ impl Experiment<'_> {
     ) -> Result<Option<Started>, CliError> {
         // From here on, signals are caught. A cluster is not left half started, so they are noticed afterwards.
         unless_interrupted(interrupt, async { Ok(()) }).await?;
-        if let Some(own) = self.own
+        let dir = match self.site {
+            Site::Running(dir) => dir,
+            Site::Own(own) => own.dir(),
+            Site::Kubernetes(cluster) => {
+                if !self.applied.all.is_empty() {
+                    let reason = "with --context, objects need a namespace: apply them in `setup`, with -n";
+                    return Err(CliError::in_file(&self.options.source.path, reason));
+                }
+                let session = Session::new(cluster.clone(), plan, self.options.clone());
+                run_state.abort =
+                    unless_interrupted(interrupt, session.set_up(plan, &mut run_state.picked)).await.err();
+                run_state.facts.setup = session.take_setup();
+                return Ok(Some(Started { local: None, session, command: None }));
+            }
+        };
+        if let Site::Own(own) = self.site
             && let Err(error) = own.start(plan, self.confinement()).await
         {
             run_state.abort = Some(if self.options.has_episodes { error } else { ClusterOptions::in_fields(error) });
             return Ok(None);
         }
-        let address = ClusterAddress::Directory(self.dir.clone());
+        let address = ClusterAddress::Directory(dir.to_owned());
         address.servers().map_err(|error| match error {
             client::Error::NoCluster(_) if plan.own_cluster.is_some() => CliError::refused(error.to_string())
                 .hint("without --cluster and HOLDFAST_CLUSTER, the scenario gets its own cluster"),
@@ -126,7 +140,7 @@ impl Experiment<'_> {
                 .hint("holdfast up starts one; with `cluster: {servers: 3, nodes: 3}`, a scenario gets its own"),
             error => error.into(),
         })?;
-        let mut cluster = LocalCluster::open(&self.dir, self.options.source.dir(), self.options.archive.clone())?;
+        let mut cluster = LocalCluster::open(dir, self.options.source.dir(), self.options.archive.clone())?;
         let preparation = Preparation { experiment: self, plan, cluster: &cluster };
         cluster.earlier_faults = match unless_interrupted(interrupt, async { Ok(preparation.check().await) }).await {
             Ok(checked) => checked?,
@@ -142,7 +156,7 @@ impl Experiment<'_> {
         run_state.abort =
             unless_interrupted(interrupt, preparation.run(&session, &mut run_state.picked, &mut command)).await.err();
         run_state.facts.setup = session.take_setup();
-        Ok(Some(Started { cluster, session, command }))
+        Ok(Some(Started { local: Some(cluster), session, command }))
     }
 
     fn confinement(&self) -> Option<&Confinement> {
@@ -164,9 +178,8 @@ impl Experiment<'_> {
             stage.abort_loads().await;
         }
         let load_failure = stage.close(&mut run_state.facts).await.err();
-        let load_objects = std::mem::take(&mut *started.cluster.load_objects.lock().await);
-        if self.own.is_none()
-            && let Err(error) = load_objects.clean_up(&started.cluster.client).await
+        if let (Site::Running(_), Some(cluster)) = (self.site, &started.local)
+            && let Err(error) = std::mem::take(&mut *cluster.load_objects.lock().await).clean_up(&cluster.client).await
         {
             print::note(format!("warning: removing the load: {error}"));
         }
@@ -178,7 +191,12 @@ impl Experiment<'_> {
     pub(super) fn record(&self, run_state: &mut RunState) -> (Timeline, Option<WholeLogs>) {
         let mut logs = None;
         let timeline = run_state.record(&self.options, |timeline, run_state| {
-            let whole = logs.insert(block_in_place(|| recording::complete(&self.dir, timeline, run_state))?);
+            let dir = match self.site {
+                Site::Running(dir) => dir,
+                Site::Own(own) => own.dir(),
+                Site::Kubernetes(cluster) => return cluster.record(timeline, run_state),
+            };
+            let whole = logs.insert(block_in_place(|| recording::complete(dir, timeline, run_state))?);
             if self.confinement().is_some()
                 && let Err(error) = check_pods(&whole.timeline)
             {
@@ -189,7 +207,7 @@ impl Experiment<'_> {
         (timeline, logs)
     }
 
-    /// Judges a run, and keeps it. It has no `cluster` if it has not got past the checks of that.
+    /// Judges a run, and keeps it. `cluster` is its local cluster, if it has got past the checks of that.
     async fn conclude(
         &self,
         mut run_state: RunState,
@@ -206,14 +224,17 @@ impl Experiment<'_> {
             None => Ok(Checks::default()),
         };
         run.violation = checked.as_ref().err().map(ToString::to_string);
-        let flag = if self.own.is_some() { String::new() } else { cli::local::cluster_flag(&self.dir, "--cluster") };
+        let flag = match self.site {
+            Site::Running(dir) => cli::local::cluster_flag(dir, "--cluster"),
+            Site::Own(_) | Site::Kubernetes(_) => String::new(),
+        };
         let mut outcome = Outcome::new(&run, &scenario, &checked, &flag).with_config(&run, results.config);
         if let Some(archive) = &self.options.archive {
             outcome.again = archive.again(self.options.seed) + &flag;
         }
         outcome.table_page.clone_from(&results.table_page);
         outcome.print_findings();
-        let logs = Layout::open(&self.dir).ok().map(|layout| layout.logs());
+        let logs = self.site.dir().and_then(|dir| Layout::open(dir).ok()).map(|layout| layout.logs());
         let kept = report::keep(&run, &outcome, results.out.out.as_deref(), logs.as_deref());
         let is_aborted = run_state.abort.is_some();
         let error = run_state
@@ -224,12 +245,14 @@ impl Experiment<'_> {
             KeepVolumes::Always => true,
             KeepVolumes::Never => false,
         };
-        if let (Some(kept), Some(cluster), true) = (&kept, cluster, keeps_volumes && self.own.is_some())
-            && let Err(error) = kept_volumes::keep(&self.dir, cluster, kept).await
+        if let (Some(kept), Some(cluster), Site::Own(own), true) = (&kept, cluster, self.site, keeps_volumes)
+            && let Err(error) = kept_volumes::keep(own.dir(), cluster, kept).await
         {
             print::note(format!("warning: the volumes could not be kept: {error:#}"));
         }
-        outcome.print_checkers(&checked);
+        if self.site.dir().is_some() {
+            outcome.print_checkers(&checked);
+        }
         let conclusion = outcome.judgement.conclusion();
         Ok(Ended { error, conclusion, is_aborted, suite: Suite::from_run(&outcome, kept.as_deref()) })
     }

@@ -44,12 +44,12 @@ impl Preparation<'_> {
     /// Refuses a scenario that cannot work on this cluster. It changes nothing, and returns the IDs of the present faults.
     pub(super) async fn check(&self) -> Result<BTreeSet<u64>, CliError> {
         let Self { experiment, plan, .. } = *self;
-        let status = Control::connect(&experiment.dir).await?.status().await?;
+        let status = Control::connect(&self.cluster.dir).await?.status().await?;
         let checked = check_requirements(&self.cluster.client, &status, plan, &experiment.applied.all).await;
         checked.map_err(|error| experiment.options.in_file(error))?;
         let links = ClusterFile::read(&self.cluster.layout)?.as_ref().map(ClusterFile::pod_links).unwrap_or_default();
         let processes: Vec<_> = status.processes.iter().map(|process| process.name).collect();
-        let state = block_in_place(|| newest_state(&experiment.dir))?;
+        let state = block_in_place(|| newest_state(&self.cluster.dir))?;
         needs::check_faults(plan, &processes, links, &state)
             .map_err(|reason| CliError::in_file(&experiment.options.source.path, reason))?;
         for fault in &status.faults {
@@ -78,7 +78,7 @@ impl Preparation<'_> {
     async fn start_operator(&self, is_last_chance: bool) -> Result<Option<OperatorCommand>, CliError> {
         let Self { experiment, plan, .. } = *self;
         let Some(Operator { account, command: Some(argv), .. }) = &plan.operator else { return Ok(None) };
-        let state = block_in_place(|| newest_state(&experiment.dir))?;
+        let state = block_in_place(|| newest_state(&self.cluster.dir))?;
         match check_exists(&state, account) {
             Ok(()) => OperatorCommand::start(&self.cluster.layout, account, argv, experiment.options.source.dir())
                 .await
@@ -92,10 +92,10 @@ impl Preparation<'_> {
     /// Custom objects come last, because their definitions must be there, and their webhooks must answer.
     async fn apply(&self) -> Result<(), CliError> {
         let (built_in, custom) = self.experiment.applied.built_in_and_custom();
-        let address = ClusterAddress::Directory(self.experiment.dir.clone());
+        let address = ClusterAddress::Directory(self.cluster.dir.clone());
         let missing_images = MissingImages::of_manifests(&self.cluster.client, &address, built_in).await;
         let sets = self.apply_all(built_in).await?;
-        let state = block_in_place(|| newest_state(&self.experiment.dir))?;
+        let state = block_in_place(|| newest_state(&self.cluster.dir))?;
         check_drivers(&state, &sets).map_err(|error| self.experiment.options.in_file(error))?;
         // A pod may need a custom object to become ready, so they are tried at once.
         let early = self.apply_all(custom).await;

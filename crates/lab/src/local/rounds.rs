@@ -1,4 +1,4 @@
-//! Runs a scenario on a local cluster, as often as it is asked for.
+//! Runs a scenario on a real cluster, as often as it is asked for.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -27,6 +27,7 @@ use verdict::Conclusion;
 use super::kept_volumes::KeepVolumes;
 use super::one_run::{Experiment, Interrupt};
 use super::own_cluster::OwnCluster;
+use super::site::Site;
 use super::{inputs, needs, secret_watch};
 
 /// What is kept of a run on a real cluster.
@@ -54,6 +55,7 @@ pub(crate) struct Options<'a> {
     /// Whether the user has named the cluster.
     pub(crate) is_named: bool,
     pub(crate) privileged: PrivilegedFlag,
+    pub(crate) kubernetes: Option<kube_cluster::Options>,
     /// The file that describes a cluster which could not be removed.
     pub(crate) left_behind: Option<&'a Path>,
     /// The archive that has the scenario.
@@ -115,7 +117,7 @@ async fn run_rounds(
     let scenario = Scenario::parse(source, &BTreeMap::new());
     let scenario =
         scenario.map_err(|error| CliError::in_file(&source.path, error)).inspect_err(&mut note_unreadable)?;
-    let is_own = scenario.own_cluster.is_some() && !options.is_named;
+    let is_own = scenario.own_cluster.is_some() && !options.is_named && options.kubernetes.is_none();
     let times = options.times.unwrap_or(scenario.times);
     needs::check(&scenario).map_err(|error| CliError::in_file(&source.path, error))?;
     if let Some(own) = scenario.own_cluster.as_ref().filter(|own| !is_own && !own.others.is_empty()) {
@@ -133,7 +135,7 @@ async fn run_rounds(
             "--keep-volumes is for a run with its own cluster: this cluster keeps its volumes",
         ));
     }
-    if !is_own && options.privileged.allow_privileged {
+    if !is_own && options.privileged.allow_privileged && options.kubernetes.is_none() {
         print::note("warning: --allow-privileged has no effect on a cluster that is already running");
     }
     let confinement = options.archive.and_then(|archive| archive.confinement.as_ref());
@@ -158,7 +160,11 @@ async fn run_rounds(
         if times > 1 {
             print::note(format!("run {} of {times}", round + 1));
         }
-        let own = is_own.then(|| OwnCluster::reserve(allows_privileged)).transpose()?;
+        let site = match &options.kubernetes {
+            Some(kubernetes) => Site::in_kubernetes(kubernetes, source, &scenario).await?,
+            None if is_own => Site::Own(OwnCluster::reserve(allows_privileged)?),
+            None => Site::Running(local_dir(address)?.to_owned()),
+        };
         let experiment = Experiment {
             options: RunOptions {
                 source: source.clone(),
@@ -167,23 +173,21 @@ async fn run_rounds(
                 archive: options.archive.cloned(),
                 ..RunOptions::default()
             },
-            dir: own.as_ref().map_or_else(|| local_dir(address), |own| Ok(own.dir()))?.to_owned(),
-            own: own.as_ref(),
+            site: &site,
             applied: &applied,
         };
-        let watch = secret_watch::start(&experiment.dir);
+        let watch = site.dir().map(secret_watch::start);
         let ended = Box::pin(experiment.run(&scenario, options.results, &mut interrupt)).await;
         drop(watch);
-        if let Some(own) = own
-            && let Err(left) = own.remove().await
-        {
+        if let Err(left) = site.remove().await {
             left.warn();
             if let Some(file) = options.left_behind {
                 container_runtime::files::write_json(file, &left)
                     .with_context(|| format!("writing {}", file.display()))?;
             }
         }
-        let for_user = |error: CliError| if is_own { error.without_cluster() } else { error };
+        let for_user =
+            |error: CliError| if is_own || options.kubernetes.is_some() { error.without_cluster() } else { error };
         let ended = ended.map_err(for_user)?;
         suites.push(ended.suite);
         conclusions.push(ended.conclusion);

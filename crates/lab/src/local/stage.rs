@@ -1,4 +1,4 @@
-//! Opens a stage in a cluster of its own, which serves many short episodes.
+//! Opens a stage in a cluster or in namespaces of its own, which serves many short episodes.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -16,6 +16,7 @@ use timeline::source::Source;
 use super::one_run::{Experiment, Interrupt, Started, unless_interrupted};
 use super::own_cluster::{LeftBehind, OwnCluster};
 use super::rounds::check_privileged;
+use super::site::Site;
 use super::{inputs, needs};
 
 /// The result of a stage whose cluster is gone.
@@ -30,7 +31,9 @@ pub(crate) struct Closed {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Options {
+pub(crate) struct Options<'a> {
+    /// The user's Kubernetes, in place of a local cluster.
+    pub(crate) kubernetes: Option<&'a kube_cluster::Options>,
     pub(crate) seed: u64,
     pub(crate) allows_privileged: bool,
     /// Whether the progress of the cluster's start and of the setup is printed.
@@ -52,7 +55,7 @@ pub(crate) struct Options {
 /// All other output is dropped, also that of `execute`. Within [`print::silently`], the `prints` of a step would find no output.
 pub(crate) async fn open(
     source: &Source,
-    options: Options,
+    options: Options<'_>,
     stop: impl Future<Output = u8>,
     complete: impl AsyncFnOnce(&Installed<'_>) -> Result<Option<Source>, CliError>,
     execute: impl AsyncFnOnce(&mut Stage<'_>) -> Result<(), CliError>,
@@ -66,12 +69,21 @@ pub(crate) async fn open(
 
 async fn run_in_own_cluster(
     source: &Source,
-    Options { seed, allows_privileged, shows_setup, watches_events, records_volumes, records_interrupted }: Options,
+    options: Options<'_>,
     stop: impl Future<Output = u8>,
     complete: impl AsyncFnOnce(&Installed<'_>) -> Result<Option<Source>, CliError>,
     execute: impl AsyncFnOnce(&mut Stage<'_>) -> Result<(), CliError>,
     closed: &mut Closed,
 ) -> Result<(), CliError> {
+    let Options {
+        kubernetes,
+        seed,
+        allows_privileged,
+        shows_setup,
+        watches_events,
+        records_volumes,
+        records_interrupted,
+    } = options;
     let in_file = |error: scenario::Error| CliError::in_file(&source.path, error);
     let plan = Scenario::parse(source, &BTreeMap::new()).map_err(in_file)?;
     if plan.own_cluster.is_none() {
@@ -90,11 +102,16 @@ async fn run_in_own_cluster(
         is_stopped.set(true);
         code
     });
-    let mut own = OwnCluster::reserve(allows_privileged)?;
-    own.records_volumes = records_volumes;
+    let site = if let Some(kubernetes) = kubernetes {
+        Site::in_kubernetes(kubernetes, source, &plan).await?
+    } else {
+        let mut own = OwnCluster::reserve(allows_privileged)?;
+        own.records_volumes = records_volumes;
+        Site::Own(own)
+    };
     let options =
         RunOptions { source: source.clone(), inputs, seed, archive: None, has_episodes: true, watches_events };
-    let mut experiment = Experiment { options, dir: own.dir().to_owned(), own: Some(&own), applied: &applied };
+    let mut experiment = Experiment { options, site: &site, applied: &applied };
     let mut run_state = RunState::new();
     let preparing = Box::pin(experiment.prepare(&plan, &mut run_state, &mut interrupt));
     let mut started = print::recording(preparing, 0, shows_setup).await.0;
@@ -129,7 +146,7 @@ async fn run_in_own_cluster(
         run_state.abort = early_error.clone().or_else(|| outcome.clone().err());
         closed.interrupted = Some(experiment.record(&mut run_state).0);
     }
-    closed.left_behind = Box::pin(own.remove()).await.err();
+    closed.left_behind = site.remove().await.err();
     early_error.map_or(outcome, Err)
 }
 

@@ -3,11 +3,12 @@
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::process::Stdio;
+use std::process::{Output, Stdio};
 
 use anyhow::Context as _;
 use console::print;
 use scenario::confinement::{Confinement, reads_chart};
+use tempfile::TempDir;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::process::Command;
 
@@ -28,15 +29,7 @@ pub(crate) async fn run(
         Some(confinement) => confined(&words[0], &confinement.home)?,
         None => Command::new(&words[0]),
     };
-    let mut private = None;
-    if words[0] == "helm" {
-        let made =
-            tempfile::Builder::new().prefix("holdfast-values-").permissions(Permissions::from_mode(0o700)).tempdir();
-        let dir = private.insert(made.context("creating a directory for Helm's values")?);
-        command.args(helm_values::without_texts(&words[1..], dir.path())?);
-    } else {
-        command.args(&words[1..]);
-    }
+    let _values = add_arguments(&mut command, &words[0], &words[1..])?;
     // The schema of a chart can refer to any file or URL.
     if confinement.is_some() && reads_chart(words) {
         command.arg("--skip-schema-validation");
@@ -44,6 +37,28 @@ pub(crate) async fn run(
     command.current_dir(dir);
     set_kubeconfig(&mut command, kubeconfig)?;
     run_to_end(&mut command, &words[0]).await
+}
+
+/// Runs Helm in `dir` with the user's own kubeconfig, and returns its output.
+pub(super) async fn helm_output(arguments: &[String], dir: &Path) -> anyhow::Result<Output> {
+    let mut command = Command::new("helm");
+    let _values = add_arguments(&mut command, "helm", arguments)?;
+    remove_cluster_variables(&mut command);
+    command.current_dir(dir).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let group = ProcessGroup::new().context("starting /bin/sh")?;
+    Ok(group.spawn(&mut command).context("starting helm")?.wait_with_output().await?)
+}
+
+/// Helm gets its values in files. Their directory is returned, and must outlive the command.
+fn add_arguments(command: &mut Command, tool: &str, arguments: &[String]) -> anyhow::Result<Option<TempDir>> {
+    if tool != "helm" {
+        command.args(arguments);
+        return Ok(None);
+    }
+    let dir = tempfile::Builder::new().prefix("holdfast-values-").permissions(Permissions::from_mode(0o700)).tempdir();
+    let dir = dir.context("creating a directory for Helm's values")?;
+    command.args(helm_values::without_texts(arguments, dir.path())?);
+    Ok(Some(dir))
 }
 
 /// Runs a program in a process group of its own, prints its output, and returns its exit code.
@@ -71,11 +86,15 @@ fn confined(tool: &str, home: &Path) -> anyhow::Result<Command> {
 
 pub(super) fn set_kubeconfig(command: &mut Command, kubeconfig: &Path) -> std::io::Result<()> {
     command.env("KUBECONFIG", std::path::absolute(kubeconfig)?);
-    // These would lead Helm to another cluster.
+    remove_cluster_variables(command);
+    Ok(())
+}
+
+/// Removes the variables that would lead Helm to another cluster.
+fn remove_cluster_variables(command: &mut Command) {
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("HELM_KUBE")) {
         command.env_remove(name);
     }
-    Ok(())
 }
 
 async fn pass_on(mut pipe: Option<impl AsyncRead + Unpin>, write: fn(&[u8])) -> std::io::Result<()> {

@@ -92,6 +92,7 @@ impl Cluster {
         let execute = async |stage: &mut Stage<'_>| Box::pin(self.execute(stage)).await.map(|last| ending = last);
         let source = self.draft.source_for(&self.plan(Vec::new()));
         let options = stage::Options {
+            kubernetes: None,
             seed: self.seed,
             allows_privileged: self.allows_privileged,
             shows_setup: false,

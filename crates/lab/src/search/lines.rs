@@ -89,7 +89,7 @@ impl Usual {
                 continue;
             }
             let is_line = matches!(event, Event::Line(_));
-            if is_line && last_ms.get(pod).is_some_and(|last_ms| *at_ms < last_ms + BURST_MS) {
+            if is_line && last_ms.get(pod).is_some_and(|last_ms| *at_ms < *last_ms + BURST_MS) {
                 continue;
             }
             last_ms.extend(is_line.then_some((pod, *at_ms)));

@@ -281,5 +281,6 @@ fn settings(database: &Database, load: &Load, password: Option<String>) -> Setti
         // Half of the timeout, so that the client can report a failed connection as a definite failure.
         connect_timeout_ms: load.timeout_ms / 2,
         reconnects: false,
+        tunnels: None,
     }
 }

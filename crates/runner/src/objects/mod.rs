@@ -7,9 +7,8 @@ use std::collections::BTreeMap;
 use anyhow::Context as _;
 use api::v1::ObjectMeta;
 use scenario::model_load::CLIENTS_LABEL;
-use serde::de::DeserializeOwned;
 use serde_json::Value;
-use timeline::{ObjectKind, Pod, Snapshot, StoredKind};
+use timeline::{ObjectKind, Pod, Snapshot, StoredKind, decode};
 
 pub use self::kinds::*;
 
@@ -46,7 +45,7 @@ impl Objects {
         });
         for object in all.into_iter().filter(|object| object["metadata"]["labels"][CLIENTS_LABEL].is_null()) {
             let name = format!("{} {}", object["kind"], object["metadata"]["name"]);
-            objects.add(object).with_context(|| format!("reading the object {name}"))?;
+            objects.add(&object).with_context(|| format!("reading the object {name}"))?;
         }
         objects.workloads.sort_by_key(|workload| !workload.is_stateful_set());
         Ok(objects)
@@ -60,16 +59,13 @@ impl Objects {
         const VALID: &str = "invariant: a test has valid objects";
         let mut objects = Self::default();
         for object in serde_saphyr::from_str::<Vec<Value>>(text).expect(VALID) {
-            objects.add(object).expect(VALID);
+            objects.add(&object).expect(VALID);
         }
         objects.workloads.sort_by_key(|workload| !workload.is_stateful_set());
         objects
     }
 
-    fn add(&mut self, mut object: Value) -> serde_json::Result<()> {
-        if let Some(metadata) = object["metadata"].as_object_mut() {
-            metadata.remove("managedFields");
-        }
+    fn add(&mut self, object: &Value) -> serde_json::Result<()> {
         let group = object["apiVersion"].as_str().and_then(|version| version.split_once('/')).unwrap_or_default().0;
         match (group, object["kind"].as_str().unwrap_or_default()) {
             ("", "Pod") => self.pods.push(Pod::new(0, decode(object)?)),
@@ -161,21 +157,4 @@ impl Objects {
 
 fn is_named(object: &ObjectMeta, namespace: &str, name: &str) -> bool {
     object.namespace == namespace && object.name == name
-}
-
-/// Decodes an object. As in Kubernetes, a field with the value null counts as absent.
-fn decode<T: DeserializeOwned>(mut object: Value) -> serde_json::Result<T> {
-    remove_nulls(&mut object);
-    serde_json::from_value(object)
-}
-
-fn remove_nulls(value: &mut Value) {
-    match value {
-        Value::Object(fields) => {
-            fields.retain(|_, field| !field.is_null());
-            fields.values_mut().for_each(remove_nulls);
-        }
-        Value::Array(items) => items.iter_mut().for_each(remove_nulls),
-        _ => {}
-    }
 }

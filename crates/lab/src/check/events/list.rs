@@ -3,6 +3,7 @@
 use console::error::CliError;
 use faults::Injection;
 use faults::arguments::{Links, ProcessOrPod};
+use runner::Ability;
 use scenario::planned::PlannedStep;
 
 use super::script::picked_pod;
@@ -39,6 +40,7 @@ const USUAL: Definition = Definition {
     name: "",
     title: "",
     is_thorough: false,
+    ability: Some(Ability::Everything),
     requirements: &[],
     length: Length::Short,
     quick_runs: 1,
@@ -49,12 +51,18 @@ const USUAL: Definition = Definition {
 
 impl Event {
     /// Each installation begins with it. It has a row only if it does not pass.
-    pub(in crate::check) const NO_FAULT: Self =
-        Self(&Definition { name: "no-fault", title: "no fault", script: |script| Box::pin(script.wait()), ..USUAL });
+    pub(in crate::check) const NO_FAULT: Self = Self(&Definition {
+        name: "no-fault",
+        title: "no fault",
+        ability: None,
+        script: |script| Box::pin(script.wait()),
+        ..USUAL
+    });
 
     pub(in crate::check) const CRASH_PRIMARY: Self = Self(&Definition {
         name: "crash-primary",
         title: "crash of {pod}",
+        ability: Some(Ability::PodFaults),
         quick_runs: 2,
         script: |script| {
             let main = main_pick(script.target);
@@ -66,6 +74,7 @@ impl Event {
     const CRASH_REPLICA: Self = Self(&Definition {
         name: "crash-replica",
         title: "crash of a replica",
+        ability: Some(Ability::PodFaults),
         requirements: &[needs::SEVERAL_PODS, needs::ROLES, needs::SOME_REPLICA],
         script: |script| {
             Box::pin(script.hit(vec![main_pick(script.target), REPLICA], vec![script.crash(picked_pod("", REPLICA))]))
@@ -76,6 +85,7 @@ impl Event {
     pub(in crate::check) const CRASH_ALL: Self = Self(&Definition {
         name: "crash-all",
         title: "crash of all pods",
+        ability: Some(Ability::PodFaults),
         requirements: &[needs::SEVERAL_PODS_OF_ANY_KIND],
         quick_runs: 2,
         script: |script| Box::pin(script.crash_all()),
@@ -85,6 +95,7 @@ impl Event {
     pub(in crate::check) const DELETE_POD: Self = Self(&Definition {
         name: "delete-pod",
         title: "deletion of {pod}",
+        ability: None,
         requirements: &[needs::CONTROLLER],
         script: |script| {
             let main = main_pick(script.target);
@@ -96,6 +107,7 @@ impl Event {
     const DELETE_ALL: Self = Self(&Definition {
         name: "delete-all",
         title: "deletion of all pods",
+        ability: None,
         requirements: &[needs::SEVERAL_PODS_OF_ANY_KIND, needs::CONTROLLER],
         script: |script| Box::pin(script.delete_all()),
         ..USUAL
@@ -104,6 +116,7 @@ impl Event {
     const ROLLING_RESTART: Self = Self(&Definition {
         name: "rolling-restart",
         title: "rolling restart",
+        ability: None,
         requirements: &[needs::WORKLOAD_OR_OPERATOR, needs::ROLLING_UPDATE_OR_OPERATOR],
         length: Length::Long,
         reason_for_miss: Some("the restart has replaced no pod with data"),
@@ -117,6 +130,7 @@ impl Event {
     pub(in crate::check) const DRAIN: Self = Self(&Definition {
         name: "drain",
         title: "drain of a node",
+        ability: Some(Ability::Drain),
         requirements: &[needs::CONTROLLER],
         reason_for_miss: Some("the drain has evicted no pod with data"),
         script: |script| {
@@ -129,6 +143,7 @@ impl Event {
     pub(in crate::check) const PAUSE_PRIMARY: Self = Self(&Definition {
         name: "pause-primary",
         title: "pause of {pod}",
+        ability: Some(Ability::PodFaults),
         length: Length::UntilTakeover,
         script: |script| {
             Box::pin(script.until_takeover(|target, timing| Injection::Pause(ProcessOrPod { target, timing })))
@@ -139,6 +154,7 @@ impl Event {
     pub(in crate::check) const PARTITION_PRIMARY: Self = Self(&Definition {
         name: "partition-primary",
         title: "partition of {pod}",
+        ability: Some(Ability::PodFaults),
         requirements: &[needs::SEVERAL_PODS, needs::POD_NETWORKS],
         length: Length::UntilTakeover,
         reason_for_miss: Some("the pod exchanges no packets with others"),
@@ -161,6 +177,7 @@ impl Event {
     pub(in crate::check) const UPGRADE: Self = Self(&Definition {
         name: "upgrade",
         title: "upgrade",
+        ability: None,
         reason_for_miss: Some("the upgrade has replaced no pod with data"),
         script: |script| Box::pin(script.upgrade()),
         ..USUAL
@@ -169,6 +186,7 @@ impl Event {
     const LOSE_PRIMARY_VOLUME: Self = Self(&Definition {
         name: "lose-primary-volume",
         title: "loss of {pod}'s volume",
+        ability: None,
         is_thorough: true,
         requirements: &[needs::COPY_OF_DATA, needs::SET_OR_OPERATOR, needs::CLAIMS_OF_PRIMARIES],
         script: |script| {
@@ -181,6 +199,7 @@ impl Event {
     const LOSE_REPLICA_VOLUME: Self = Self(&Definition {
         name: "lose-replica-volume",
         title: "loss of a replica's volume",
+        ability: None,
         is_thorough: true,
         requirements: &[
             needs::SEVERAL_PODS,
@@ -219,6 +238,7 @@ impl Event {
     pub(in crate::check) const SCALE: Self = Self(&Definition {
         name: "scale",
         title: "scaling out and in",
+        ability: None,
         is_thorough: true,
         requirements: &[needs::SEVERAL_PODS, needs::NO_SHARDS, needs::SCALE_SUBRESOURCE, needs::SET_OR_OPERATOR],
         reason_for_miss: Some("no further pod came and went; --nodes adds room for one"),
@@ -256,6 +276,7 @@ impl Event {
     const OPERATOR_DOWN: Self = Self(&Definition {
         name: "operator-down",
         title: "crash while the operator is down",
+        ability: Some(Ability::PodFaults),
         is_thorough: true,
         requirements: &[needs::OPERATOR],
         hits_operator: true,

@@ -19,6 +19,7 @@ use clap::ValueEnum;
 use clap::builder::PossibleValue;
 use console::error::CliError;
 use futures_util::future::LocalBoxFuture;
+use runner::Ability;
 use scenario::planned::PlannedStep;
 use serde::{Serialize, Serializer};
 
@@ -38,6 +39,8 @@ struct Definition {
     title: &'static str,
     /// Whether only `--thorough` and `--events` try it.
     is_thorough: bool,
+    /// What it needs of the cluster. `None` if it only changes the objects of the release.
+    ability: Option<Ability>,
     /// If several are not met, the table names the first.
     requirements: &'static [Requirement],
     length: Length,
@@ -137,6 +140,10 @@ impl Event {
         self.0.is_thorough
     }
 
+    pub(super) const fn ability(self) -> Option<Ability> {
+        self.0.ability
+    }
+
     pub(super) const fn hits_operator(self) -> bool {
         self.0.hits_operator
     }
@@ -172,7 +179,10 @@ impl Event {
 
     /// The reason why it cannot be tried, or why no such release could survive it.
     pub(super) fn obstacle(self, target: &Target) -> Option<&'static str> {
-        self.0.requirements.iter().find(|one| !(one.is_met)(target)).map(|one| one.otherwise)
+        let lack = target.lacks.iter().find(|(ability, _)| Some(*ability) == self.0.ability).map(|(_, reason)| *reason);
+        let unmet = self.0.requirements.iter().find(|one| !(one.is_met)(target)).map(|one| one.otherwise);
+        // No flag helps if the release does not fit the event, but the requirements of a local event describe a local cluster.
+        if self.0.ability == Some(Ability::Everything) { lack.or(unmet) } else { unmet.or(lack) }
     }
 
     /// The reason why it counts as not tried if it has hit no pod with data. Without one, such a row is undecided.

@@ -25,7 +25,10 @@ pub(in crate::check) fn page(all: &Table) -> String {
             ("Before and after", all.comparison.as_ref().map(compared).unwrap_or_default()),
             ("The database", table(&["Subject", "Value", "Source"], all.found.iter().map(found))),
         ]);
-    let kind = format!("A Holdfast check with the profile {}, with real processes on one machine", all.profile);
+    let kind = match &all.context {
+        Some(context) => format!("A Holdfast check in the Kubernetes of the context {context}"),
+        None => format!("A Holdfast check with the profile {}, with real processes on one machine", all.profile),
+    };
     document(&kind, &all.headline, &body)
 }
 

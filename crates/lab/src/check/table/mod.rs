@@ -38,6 +38,12 @@ const NO_DATA: &str = "no data was checked, because the protocol is unknown";
 pub(super) struct Table {
     name: String,
     profile: &'static str,
+    /// The context of the user's Kubernetes, if the check ran there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) context: Option<String>,
+    /// The flags that lead a run to the same cluster, each after a space.
+    #[serde(skip)]
+    pub(super) cluster_flags: String,
     /// The result in one sentence.
     headline: String,
     #[serde(rename = "conclusion", serialize_with = "serialize_conclusion")]
@@ -77,6 +83,8 @@ impl Table {
         Self {
             name,
             profile: profile.name(),
+            context: None,
+            cluster_flags: String::new(),
             headline: String::new(),
             cases: Cases::default(),
             found: Vec::new(),
@@ -202,7 +210,11 @@ impl Table {
 
     /// The command that repeats a row.
     fn again(&self, row: &Row) -> Option<String> {
-        Some(format!("holdfast experiment run {}", shell_word(&self.dir.join(row.scenario.as_ref()?))))
+        Some(format!(
+            "holdfast experiment run {}{}",
+            shell_word(&self.dir.join(row.scenario.as_ref()?)),
+            self.cluster_flags
+        ))
     }
 
     pub(super) fn print(&self) {

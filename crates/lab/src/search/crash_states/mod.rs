@@ -133,6 +133,7 @@ pub(super) async fn search(
     let saved = args.states.state.as_deref().map(|dir| Ok::<_, CliError>((dir, read_saved(dir)?))).transpose()?;
     let record_ms = if saved.is_some() { 0 } else { args.states.record_ms.unwrap_or(RECORD_MS_DEFAULT) };
     let options = stage::Options {
+        kubernetes: None,
         seed,
         allows_privileged: args.privileged.consent()?,
         shows_setup: !args.states.is_quiet,
