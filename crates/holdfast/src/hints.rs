@@ -60,6 +60,7 @@ const PRINTED_BY: &[(&str, &str, &[&str])] = &[
     ("images/", "--tag", &["image load"]),
     ("kube-cluster/src/lib.rs", "--clean-up", &["check"]),
     ("kube-cluster/src/helm.rs", "", UNCHECKED),
+    ("kube-cluster/src/containers.rs", "read -r", UNCHECKED),
     ("kube-cluster/src/actions.rs", "--from-literal", UNCHECKED),
     ("kube-cluster/src/actions.rs", "--overwrite", UNCHECKED),
     ("kube-cluster/src/actions.rs", "--dry-run", UNCHECKED),

@@ -38,13 +38,19 @@ pub(crate) fn parse_objects(name: &str, text: &str) -> Result<Vec<Value>, CliErr
         _ => vec![document],
     });
     let objects: Vec<Value> = objects.filter(|object| !object.is_null()).collect();
-    match objects
-        .iter()
-        .all(|one| one["apiVersion"].is_string() && one["kind"].is_string() && one["metadata"].is_object())
-    {
-        true => Ok(objects),
-        false => Err(CliError::refused(format!("{name}: expected objects with apiVersion, kind and metadata"))),
+    let is_valid = |one: &Value| {
+        let labels = &one["metadata"]["labels"];
+        one["apiVersion"].is_string()
+            && one["kind"].is_string()
+            && one["metadata"].is_object()
+            && (labels.is_null() || labels.is_object())
+    };
+    if !objects.iter().all(is_valid) {
+        return Err(CliError::refused(format!(
+            "{name}: expected objects with apiVersion, kind and metadata, and a map as labels"
+        )));
     }
+    Ok(objects)
 }
 
 impl KubeCluster {
@@ -180,7 +186,9 @@ impl KubeCluster {
             self.take_namespace(meta(&own, "name"), &own["metadata"]["labels"]).await?;
         }
         let mut objects = self.place(objects, namespace).await?;
-        if objects.iter().any(|(collection, _)| collection.namespace == namespace) {
+        // The inventory needs a namespace for its record.
+        let lacks_record = lock(&self.inventory).namespaces.is_empty();
+        if lacks_record || objects.iter().any(|(collection, _)| collection.namespace == namespace) {
             self.take_namespace(namespace, &Value::Null).await?;
         }
         self.admit(&objects).await?;

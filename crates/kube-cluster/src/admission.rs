@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use console::error::CliError;
 use console::print::some_names;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::inventory::RUN_LABEL;
+use crate::inventory::RELEASE_KINDS;
 use crate::requests::{Collection, meta};
 use crate::{KubeCluster, lock};
 
@@ -20,7 +20,7 @@ fn describe((collection, object): &Placed) -> String {
 }
 
 /// The collection that a CustomResourceDefinition defines.
-fn defined_by(definition: &Value, namespace: &str) -> Option<Collection> {
+pub(crate) fn defined_by(definition: &Value, namespace: &str) -> Option<Collection> {
     let spec = &definition["spec"];
     let version = spec["versions"].as_array()?.iter().find(|version| version["storage"] == true)?;
     Some(Collection {
@@ -74,6 +74,13 @@ impl KubeCluster {
 
     /// Refuses the objects unless all of them are allowed. Otherwise it announces and records them, and watches their kinds.
     pub(crate) async fn admit(&self, objects: &[Placed]) -> Result<(), CliError> {
+        // Pods and claims are watched and removed only in the run's namespaces.
+        for (collection, _) in objects
+            .iter()
+            .filter(|one| RELEASE_KINDS.iter().any(|kind| kind.as_str() == one.0.kind) && !one.0.namespace.is_empty())
+        {
+            self.take_namespace(&collection.namespace, &Value::Null).await?;
+        }
         self.check_consent(objects)?;
         self.check_rights(objects).await?;
         let known = lock(&self.inventory).objects.clone();
@@ -117,8 +124,11 @@ impl KubeCluster {
         if !self.options.allows_cluster_objects {
             let flag = "--allow-cluster-objects";
             refuse("objects outside of its namespaces", flag, &|(collection, _)| self.is_outside(collection))?;
-            refuse("a load balancer, which may cost money and expose the database", flag, &|(collection, object)| {
-                collection.kind == "Service" && object["spec"]["type"] == "LoadBalancer"
+            refuse("a way in from outside of the cluster, which may cost money", flag, &|(collection, object)| {
+                let spec = &object["spec"];
+                let is_open =
+                    spec["type"] == "LoadBalancer" || spec["type"] == "NodePort" || spec["externalIPs"][0].is_string();
+                collection.kind == "Ingress" || collection.kind == "Service" && is_open
             })?;
         }
         if !self.options.allows_privileged {
@@ -134,7 +144,7 @@ impl KubeCluster {
         }
     }
 
-    async fn check_rights(&self, objects: &[Placed]) -> Result<(), CliError> {
+    pub(crate) async fn check_rights(&self, objects: &[Placed]) -> Result<(), CliError> {
         for collection in objects.iter().map(|(collection, _)| collection).collect::<BTreeSet<_>>() {
             for verb in ["create", "delete"] {
                 if !self.api.may(verb, collection, "").await? {
@@ -170,24 +180,12 @@ impl KubeCluster {
             crate::say(format!("creating outside of its namespaces: {}", names.join(", "))).await;
         }
     }
-
-    /// Labels the objects that Helm has created outside of the run's namespaces, so that they are removed.
-    pub(crate) async fn label_outside(&self) -> Result<(), CliError> {
-        let unlabelled = lock(&self.unlabelled).clone();
-        for (collection, name) in unlabelled {
-            match self.api.merge(&collection, &name, &json!({"metadata": {"labels": {RUN_LABEL: self.id}}})).await {
-                // Helm deletes hooks, and may have failed before it got to an object.
-                Err(error) if !error.has_code(404) => return Err(error.into()),
-                _ => {}
-            }
-        }
-        lock(&self.unlabelled).clear();
-        Ok(())
-    }
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

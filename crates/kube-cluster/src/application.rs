@@ -10,6 +10,7 @@ use timeline::{Key, ObjectKind, StoredKind};
 use crate::KubeCluster;
 use crate::requests::Collection;
 
+pub(crate) const CONTAINER: &str = "client";
 const NOBODY: u32 = 65_534;
 const IDLE: &str = "trap exit TERM; while :; do sleep 3600 & wait; done";
 
@@ -47,7 +48,7 @@ impl KubeCluster {
             .find(has_image)
             .and_then(|pod| objects.json(ObjectKind::Pod, &pod.key))
             .unwrap_or_default();
-        let container = json!({"name": "client", "image": image, "imagePullPolicy": "IfNotPresent",
+        let container = json!({"name": CONTAINER, "image": image, "imagePullPolicy": "IfNotPresent",
             "command": wanted.idle.unwrap_or(&Words::Text(IDLE.to_owned())).argv(&[])});
         let mut pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": application.labels},
             "spec": {"terminationGracePeriodSeconds": 1, "automountServiceAccountToken": false,

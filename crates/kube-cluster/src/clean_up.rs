@@ -3,14 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::Context as _;
 use console::error::CliError;
 use console::print::{self, some_names};
 use serde_json::{Value, json};
 use timeline::ObjectKind;
 use tokio::time::Instant;
 
-use crate::admission::Placed;
+use crate::admission::{Placed, defined_by};
 use crate::inventory::{Inventory, RECORD_KEY, RECORD_NAME, RELEASE_KINDS, RENEW_EVERY, RUN_LABEL, SHARED_KINDS};
 use crate::observer::INTERNAL_LABEL;
 use crate::requests::{Api, Collection, Error, meta};
@@ -49,7 +48,12 @@ pub async fn clean_up(context: &str, namespace: Option<&str>) -> Result<(), CliE
             continue;
         }
         let inventory = serde_json::from_str::<Inventory>(record["data"][RECORD_KEY].as_str().unwrap_or_default());
-        let mut inventory = inventory.with_context(|| format!("reading the ConfigMap {namespace}/{RECORD_NAME}"))?;
+        let Ok(mut inventory) = inventory else {
+            print::note(format!(
+                "warning: the ConfigMap {namespace}/{RECORD_NAME} is damaged, so that namespace is left alone"
+            ));
+            continue;
+        };
         // Whoever can write to a namespace can write its record, so a record speaks only for its own namespace.
         inventory.namespaces = [namespace.to_owned()].into();
         dead.push(inventory);
@@ -82,6 +86,24 @@ pub(crate) async fn remove(api: &Api, inventories: &[Inventory], is_dead: bool) 
         place.release_volumes().await?;
         listed.extend(place.listed().await?);
         outside.extend(place.outside().await?);
+    }
+    let namespaces: Vec<&str> = places.iter().map(|place| place.namespace).collect();
+    for (_, definition) in outside.clone() {
+        let Some(defined) = defined_by(&definition, "") else { continue };
+        let is_foreign = |object: &Value| {
+            !namespaces.contains(&meta(object, "namespace"))
+                && outside.iter().all(|own| meta(&own.1, "uid") != meta(object, "uid"))
+        };
+        // Deleting a definition deletes all its objects.
+        if api.list(&defined, "").await.is_ok_and(|objects| !objects.iter().any(is_foreign)) {
+            continue;
+        }
+        say(format!(
+            "warning: the definition {} is left, because others may have objects of it",
+            meta(&definition, "name")
+        ))
+        .await;
+        outside.retain(|(_, object)| meta(object, "uid") != meta(&definition, "uid"));
     }
     // While the operator runs, it can remove its finalizers. A webhook without its pod would refuse the requests of others.
     let is_custom = |one: &&Placed| one.0.definition().is_some();
@@ -206,7 +228,7 @@ impl<'a> Place<'a> {
                 self.api
                     .get(collection, name)
                     .await?
-                    .filter(|one| self.is_own(one))
+                    .filter(|one| meta(one, "namespace") == self.namespace && self.is_own(one))
                     .map(|one| (collection.clone(), one)),
             );
         }

@@ -1,6 +1,6 @@
 # Injects one fault into containers. It runs in a privileged pod on their node, with the node's processes in view.
 #
-#     fault.sh crash|pause|partition NODE_ADDRESS CONTAINER_ID…
+#     fault.sh crash|pause|partition|undo NODE_ADDRESS CONTAINER_ID…
 #
 # It prints `began` when the fault has hit. A pause or a partition lasts while empty lines arrive on standard input. It ends
 # with the input, or after 30 s without a line, so it never outlasts its caller for long. A partition then prints its number of hits.
@@ -32,9 +32,17 @@ hold() {
     echo began
     while read -r -t 30 line && [ -z "$line" ]; do :; done
 }
+remove_rules() {
+    for pref in 7101 7100; do
+        while in_pod ip rule del pref $pref 2>/dev/null; do :; done
+    done
+}
+enter_network() {
+    exec 4<"/proc/$first/ns/net"
+    [ "$(readlink /proc/$$/fd/4)" != "$(readlink /proc/1/ns/net)" ]
+}
 end_partition() {
-    for _ in $kept; do in_pod ip rule del pref 100; done
-    in_pod ip rule del pref 101
+    remove_rules
     in_pod sh -c "echo $filter >$FILTER"
     echo $(($(hits) - earlier_hits))
 }
@@ -45,6 +53,15 @@ case $verb in
 crash)
     # One command kills all, so that no process reacts to the end of another.
     kill -KILL $(processes) 2>/dev/null || true
+    for _ in $(seq 100); do
+        grep -qs '^State:.[^Z]' "/proc/$first/status" || { echo began && exit; }
+        sleep 0.05
+    done
+    fail "the process does not end"
+    ;;
+undo)
+    signal CONT
+    if enter_network; then remove_rules; fi
     echo began
     ;;
 pause)
@@ -55,17 +72,17 @@ pause)
     hold
     ;;
 partition)
-    exec 4<"/proc/$first/ns/net"
-    [ "$(readlink /proc/$$/fd/4)" != "$(readlink /proc/1/ns/net)" ] || fail "the pod has the network of its node"
+    enter_network || fail "the pod has the network of its node"
     # The kubelet's probes come from the node or from the gateway.
-    kept="$node_address $(in_pod ip route | sed -n 's/^default via \([^ ]*\).*/\1/p')"
+    kept=$({ echo "$node_address" && in_pod ip route | sed -n 's/^default via \([^ ]*\).*/\1/p'; } | sort -u)
     # This filter drops the packets from addresses to which there is no route.
     FILTER=/proc/sys/net/ipv4/conf/all/rp_filter
     filter=$(in_pod cat $FILTER) earlier_hits=$(hits)
     at_end end_partition
-    for address in $kept; do in_pod ip rule add pref 100 to "$address" lookup main; done
+    for address in $kept; do in_pod ip rule add pref 7100 to "$address" lookup main; done
     in_pod sh -c "echo 1 >$FILTER"
-    in_pod ip rule add pref 101 blackhole
+    in_pod ip route replace blackhole 0.0.0.0/0 table 101
+    in_pod ip rule add pref 7101 lookup 101
     hold
     ;;
 esac

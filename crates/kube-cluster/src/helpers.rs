@@ -17,9 +17,10 @@ use crate::{KubeCluster, lock};
 
 /// A helper ends by itself after ten minutes, or when its last fault has ended. If it is deleted, it ends its faults first.
 const MAIN: &str = r#"faults() { ls /dev/shm | sed -n 's/^fault\.//p'; }
-trap 'kill $(faults) 2>/dev/null; sleep 0.5; exit' TERM
+trap 'kill $(faults) 2>/dev/null' TERM
 sleep 600 & wait
 while [ -n "$(faults)" ]; do sleep 1; done"#;
+pub(crate) const CONTAINER: &str = "helper";
 /// An older helper gets no new fault.
 const USED_FOR: Duration = Duration::from_secs(540);
 const START_WITHIN: Duration = Duration::from_secs(120);
@@ -34,7 +35,7 @@ pub(crate) struct Helper {
 
 impl KubeCluster {
     pub(crate) fn helper_pod(&self, node: &str) -> Value {
-        let container = json!({"name": "helper", "image": self.options.helper_image, "imagePullPolicy": "IfNotPresent",
+        let container = json!({"name": CONTAINER, "image": self.options.helper_image, "imagePullPolicy": "IfNotPresent",
             "command": ["sh", "-c", MAIN], "securityContext": {"privileged": true, "runAsUser": 0},
             "resources": {"requests": {"cpu": "1m", "memory": "8Mi"}, "limits": {"cpu": "1", "memory": "64Mi"}}});
         json!({"apiVersion": "v1", "kind": "Pod",

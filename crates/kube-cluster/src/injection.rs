@@ -17,7 +17,7 @@ use timeline::{Key, Pod};
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::sync::watch;
 
-use crate::helpers::Helper;
+use crate::helpers::{CONTAINER, Helper};
 use crate::requests::in_time;
 use crate::{KubeCluster, lock};
 
@@ -43,6 +43,7 @@ pub(crate) struct Faults {
 }
 
 /// A fault that is about to be injected.
+#[derive(Clone)]
 struct Planned {
     kind: FaultKind,
     verb: &'static str,
@@ -165,7 +166,8 @@ impl KubeCluster {
         let words = ["sh", "-c", LAUNCHER, "sh", SCRIPT, planned.verb, &planned.pod.status.host_ip];
         let words: Vec<&str> = words.into_iter().chain(planned.ids.iter().map(String::as_str)).collect();
         let pods = self.api.pods(&helper.namespace);
-        let mut process = in_time(pods.exec(&helper.name, words, &AttachParams::default().stdin(true))).await?;
+        let mut process =
+            in_time(pods.exec(&helper.name, words, &AttachParams::default().container(CONTAINER).stdin(true))).await?;
         let stdout: Box<dyn AsyncRead + Send + Sync + Unpin> = Box::new(process.stdout().context("no output")?);
         let mut lines = BufReader::new(stdout).lines();
         let line = tokio::time::timeout(ANSWER_WITHIN, lines.next_line())
@@ -180,7 +182,7 @@ impl KubeCluster {
     }
 
     fn record_fault(self: &Arc<Self>, planned: Planned, running: Running, for_ms: Option<u64>, by: &str) {
-        let Planned { kind, verb, attempts, .. } = planned;
+        let Planned { kind, verb, attempts, .. } = planned.clone();
         let (since_ms, faults) = (now_ms(), &mut *lock(&self.faults));
         let (id, is_crash) = (faults.all.len() as u64 + 1, verb == "crash");
         let until_ms = if is_crash { Some(since_ms) } else { for_ms.map(|ms| since_ms.saturating_add(ms)) };
@@ -202,7 +204,9 @@ impl KubeCluster {
             let hits = running.hold(is_due).await;
             if hits.is_err() {
                 let since_ms = now_ms();
-                tokio::time::sleep(ENDS_ITSELF_WITHIN).await;
+                let undoing = Box::pin(cluster.undo(Planned { verb: "undo", ..planned }));
+                // If the node cannot be reached, the script has ended the fault by now.
+                let _ = tokio::time::timeout(ENDS_ITSELF_WITHIN, undoing).await;
                 cluster.observer.note_disconnection(since_ms);
             }
             for index in attempts.into_iter().filter(|_| verb == "pause") {
@@ -214,6 +218,18 @@ impl KubeCluster {
             faults.hits.extend((verb == "partition").then(|| (id, hits.is_ok_and(|count| count > 0))));
             faults.active.remove(&id);
         });
+    }
+
+    /// Ends a fault whose script is lost. If its helper pod was killed, the script could not do that.
+    async fn undo(&self, planned: Planned) {
+        loop {
+            if let Ok(helper) = self.running_helper(planned.pod.namespace(), &planned.pod.spec.node_name).await
+                && self.start_script(&planned, &helper).await.is_ok()
+            {
+                return;
+            }
+            tokio::time::sleep(RENEW_EVERY).await;
+        }
     }
 
     /// Ends the active faults that `is_meant` selects by their IDs, and waits for that.

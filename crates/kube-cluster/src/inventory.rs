@@ -78,8 +78,11 @@ impl KubeCluster {
         }
         let (records, created) = (Collection::of(ObjectKind::ConfigMap, name), Instant::now());
         // If two runs take a namespace at once, this fails for one of them.
-        self.api.create(&records, &self.record_object(created), false).await?;
-        lock(&self.records).push((records, created));
+        let record = self.api.create(&records, &self.record_object(created), false).await?;
+        lock(&self.records).push((records, meta(&record, "uid").to_owned(), created));
+        if exists {
+            crate::say(format!("all that is created in the namespace {name} from now on is removed in the end")).await;
+        }
         self.save_inventory().await?;
         self.observer.watch_namespace(name).await?;
         self.find_abilities(name).await
@@ -119,8 +122,9 @@ impl KubeCluster {
     pub(crate) async fn save_inventory(&self) -> Result<(), Error> {
         let _in_turn = self.saving.lock().await;
         let records = lock(&self.records).clone();
-        for (collection, created) in records {
-            self.api.merge(&collection, RECORD_NAME, &json!({"data": self.record_object(created)["data"]})).await?;
+        for (collection, uid, created) in records {
+            let patch = json!({"metadata": {"uid": uid}, "data": self.record_object(created)["data"]});
+            self.api.merge(&collection, RECORD_NAME, &patch).await?;
         }
         Ok(())
     }
@@ -129,8 +133,12 @@ impl KubeCluster {
     pub(crate) async fn keep_renewing(self: Arc<Self>) {
         loop {
             tokio::time::sleep(RENEW_EVERY).await;
-            // The observer reports a lost connection, and the next renewal makes up for this one.
-            let _ = self.save_inventory().await;
+            // After a lost connection, which the observer records, the next renewal makes up for this one.
+            if let Err(error @ Error::Status { code: 404 | 409 | 422, .. }) = self.save_inventory().await {
+                lock(&self.observer.seen)
+                    .failure
+                    .get_or_insert(format!("the run has lost its namespace, as after a clean-up: {error}"));
+            }
         }
     }
 }

@@ -93,8 +93,8 @@ pub struct KubeCluster {
     scenario_dir: PathBuf,
     observer: Arc<Observer>,
     inventory: Mutex<Inventory>,
-    /// The places of the inventory's records, each with the time of its creation.
-    records: Mutex<Vec<(Collection, Instant)>>,
+    /// The places of the inventory's records, each with its UID and the time of its creation.
+    records: Mutex<Vec<(Collection, String, Instant)>>,
     /// It is held while the records are written.
     saving: tokio::sync::Mutex<()>,
     /// The objects that Helm is creating outside of the run's namespaces.
@@ -171,7 +171,10 @@ impl KubeCluster {
         }
         loop {
             let removing = async {
-                self.label_outside().await.and(Box::pin(clean_up::remove(&self.api, &inventory, false)).await)
+                // The certificate from a login plugin may have expired during the run.
+                let api = connect(&self.options.context).await?;
+                self.label_outside(&api).await?;
+                Box::pin(clean_up::remove(&api, &inventory, false)).await
             };
             match removing.await {
                 Err(_) if began.elapsed() < REMOVE_WITHIN => tokio::time::sleep(LOOK_EVERY * 20).await,

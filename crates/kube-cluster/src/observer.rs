@@ -58,8 +58,8 @@ pub(crate) struct Seen {
     pub(crate) disconnections: Vec<Span>,
     pub(crate) is_disconnected: bool,
     watched: BTreeSet<Collection>,
-    /// The first object that could not be read. The log is incomplete from then on.
-    failure: Option<String>,
+    /// Why the run cannot go on, such as an object that could not be read.
+    pub(crate) failure: Option<String>,
 }
 
 #[derive(Debug)]
@@ -220,10 +220,9 @@ impl Observer {
     /// Records that Holdfast could not reach the cluster from this time until now.
     pub(crate) fn note_disconnection(&self, since_ms: u64) {
         let spans = &mut lock(&self.seen).disconnections;
-        match spans.last_mut().filter(|last| since_ms <= last.end) {
-            Some(last) => *last = last.start.min(since_ms)..now_ms(),
-            None => spans.push(since_ms..now_ms()),
-        }
+        let overlapping = spans.extract_if(.., |span| since_ms <= span.end);
+        let since_ms = overlapping.map(|span| span.start).fold(since_ms, u64::min);
+        spans.push(since_ms..now_ms());
     }
 
     async fn ping(self: Arc<Self>) {

@@ -19,6 +19,7 @@ use tokio::io::copy;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
+use crate::application::CONTAINER;
 use crate::lock;
 use crate::observer::Observer;
 use crate::requests::in_time;
@@ -69,8 +70,10 @@ async fn carry(observer: Arc<Observer>, own: Key, server: SocketAddr, mut client
     let (mut from_client, mut to_client) = client.split();
     if objects.pod(&own).is_some_and(|pod| pod.metadata.labels.contains_key(CLIENTS_LABEL)) {
         let words = ["nc", "-w", "10", &server.ip().to_string(), &server.port().to_string()];
-        let (pods, params) =
-            (observer.api.pods(own.namespace.as_str()), AttachParams::default().stdin(true).stderr(false));
+        let (pods, params) = (
+            observer.api.pods(own.namespace.as_str()),
+            AttachParams::default().container(CONTAINER).stdin(true).stderr(false),
+        );
         // No fault hits this pod, so the way to it is broken, and not the database.
         let mut process = in_time(pods.exec(own.name.as_str(), words, &params))
             .await

@@ -10,7 +10,7 @@ pub(crate) struct KubernetesFlags {
     /// Use the cluster of this context in your kubeconfig, in place of a local one.
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub(crate) context: Option<String>,
-    /// Allow load balancers, and objects outside of the release's namespaces, such as CRDs and cluster roles.
+    /// Allow ways in from outside, such as load balancers, and objects outside of the release's namespaces, such as CRDs and cluster roles.
     #[arg(long, requires = "context")]
     allow_cluster_objects: bool,
     /// Allow the cordon of one node at a time. Only the release's pods are evicted from it.

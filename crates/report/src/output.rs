@@ -95,7 +95,8 @@ pub fn learn(values: impl IntoIterator<Item = SecretValue>) {
     known().add(values);
 }
 
-/// Redacts a run's secrets from all later output. Stops redacting names that also appear in the run outside of Secrets.
+/// Redacts the run's `hidden` values from all later output. Stops redacting its `readable` values: the public ones, and those
+/// that are only a name that the run shows elsewhere.
 pub fn learn_run(secrets: &RunSecrets) {
     for SecretValue { key, bytes, .. } in secrets.readable.iter().cloned() {
         let mut known = known();

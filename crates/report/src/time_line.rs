@@ -104,7 +104,10 @@ impl Axis {
     fn ticks(&self) -> impl Iterator<Item = i64> {
         let steps = (0..7).flat_map(|power| [1, 2, 5].map(|digit| digit * 100 * 10_i64.pow(power)));
         let step_ms = steps.into_iter().find(|step_ms| self.length_ms / step_ms < 8).unwrap_or(self.length_ms);
-        (self.since_ms / step_ms..).map(move |number| number * step_ms).take_while(|at_ms| self.percent(*at_ms) < 96.0)
+        // The time before the first step gets a tick even if it is shorter than a step.
+        let half = Some(-step_ms / 2).filter(|at_ms| (self.since_ms..0).contains(at_ms) && self.since_ms > -step_ms);
+        let whole = (self.since_ms / step_ms..).map(move |number| number * step_ms);
+        half.into_iter().chain(whole.take_while(|at_ms| self.percent(*at_ms) < 96.0))
     }
 
     fn ruler(&self) -> String {

@@ -132,7 +132,7 @@ impl Steps {
         Ok(Some(step))
     }
 
-    /// The values of the picks, and the pod of the present step's event.
+    /// Returns the values to substitute into a step: the picks, and the event's pod if an event has triggered the step.
     fn values(&self) -> BTreeMap<String, String> {
         let mut values = self.picked.clone();
         values.extend(self.event_pod.clone().map(|pod| (EVENT_POD.to_owned(), pod)));

@@ -101,7 +101,8 @@ impl PlannedStep {
         let fault_of = |words: &[String]| FaultLine::of_template(words.to_vec(), fill).ok();
         let template = words_of(&command, &Values::default());
         let filled = words_of(&command, parameters);
-        // A fault cannot be parsed if a parameter stands for a verb, a flag or several arguments.
+        // Keep the fault's `{parameters}` if possible. If one stands for a verb, a flag or several arguments, substitute them
+        // all before parsing.
         let are_alike = join_words(template.clone()).len() == join_words(filled.clone()).len();
         let (fault, words) = match fault_of(&template).filter(|_| are_alike) {
             Some(line) => (Some(line), template),

@@ -72,7 +72,8 @@ fn silent_since_ms(timeline: &Timeline, hold: &Hold) -> u64 {
     first.or_else(|| active().max_by_key(|one| (names_node(one), one.since_ms))).map_or(hold_ms, |fault| fault.since_ms)
 }
 
-/// A pod serves while it is ready, is not terminating, and its node is not isolated. The outage of a held pod began with its fault.
+/// Returns the largest total outage of any StatefulSet pod that was ready at the start. A pod is down while it is not ready, is
+/// terminating, is held, or is on an isolated node. A hold counts from the start of the fault that caused it.
 fn outage_ms(timeline: &Timeline) -> Option<u64> {
     let facts = &timeline.facts;
     let first = timeline.objects_at(facts.began_ms.saturating_sub(1)).pods();

@@ -77,7 +77,7 @@ def is_paused() -> bool:
 
 
 def is_cut_off() -> bool:
-    return any_pod_prints("partition-primary", "ip rule | grep 101:; true")
+    return any_pod_prints("partition-primary", "ip rule | grep 7101:; true")
 
 
 def is_cordoned() -> bool:

@@ -58,7 +58,11 @@ fn release_that_could_harm_others_is_refused_and_changes_nothing() {
         (FILES.to_owned(), "-n default", "is not empty"),
         (role("new"), "", "--allow-cluster-objects"),
         (role("view"), "--allow-cluster-objects", "exists already: ClusterRole view"),
-        (FILES.replace("{name: files}", "{name: files, namespace: default}"), "", "--allow-cluster-objects"),
+        (
+            FILES.replace("{name: files}", "{name: files, namespace: default}"),
+            "--allow-cluster-objects",
+            "is not empty",
+        ),
         (FILES.replace("terminationGracePeriodSeconds: 1", "hostPID: true"), "", "--allow-privileged"),
     ] {
         cluster.file("files.yaml", &manifest);

@@ -111,6 +111,12 @@ pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError>
         print::note("note: check starts its own clusters, and ignores the cluster that you named");
     }
     let job = Job::new(args, globals.namespace.as_deref()).map_err(with_code(Failure::Usage))?;
+    if let Some(options) = &job.kubernetes {
+        let reasons: Option<Vec<_>> = job.runs().iter().map(|event| options.lacks(event.ability()?)).collect();
+        if let Some(reason) = reasons.and_then(|mut all| all.pop()) {
+            return Err(CliError::usage(format!("no event can be tried with --context: {reason}")));
+        }
+    }
     let mut table = Table::new(job.release.name(), job.profile, job.dir.clone());
     table.context.clone_from(&args.kubernetes.context);
     table.cluster_flags = args.kubernetes.words(args.privileged);

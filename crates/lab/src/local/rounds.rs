@@ -120,7 +120,7 @@ async fn run_rounds(
     let is_own = scenario.own_cluster.is_some() && !options.is_named && options.kubernetes.is_none();
     let times = options.times.unwrap_or(scenario.times);
     needs::check(&scenario).map_err(|error| CliError::in_file(&source.path, error))?;
-    if let Some(own) = scenario.own_cluster.as_ref().filter(|own| !is_own && !own.others.is_empty()) {
+    if let Some(own) = scenario.own_cluster.as_ref().filter(|own| options.is_named && !own.others.is_empty()) {
         print::note(format!(
             "warning: cluster: {} has no effect on a cluster that is already running",
             own.others.join(", ")

@@ -308,7 +308,8 @@ impl Recorder {
         }
     }
 
-    /// Returns when the pod's set last changed, if the set has no value that was written since `since_ms`.
+    /// If the pod's last read had no value written since `since_ms`, returns the time at which the highest value read from it
+    /// last changed. Returns `None` if the pod has caught up or has not been read.
     pub(super) fn behind_since(&self, pod: &str, since_ms: u64) -> Option<u64> {
         let (highest, changed_ms) = *self.highest.get(pod)?;
         let earlier = self.chosen_ms.partition_point(|at_ms| *at_ms < since_ms);

@@ -67,7 +67,7 @@ pub fn leaves(path: &str, document: &Value) -> Vec<(String, String)> {
 
 /// Returns the passwords in a setting whose value is known exactly.
 pub fn passwords_in_setting(name: &str, value: &str) -> Vec<String> {
-    // A setting such as `pgpass` names a file.
+    // A value that starts with `/` is a path, as for `pgpass`, unless the setting's name ends in `password` or `key`.
     let is_path =
         value.starts_with('/') && !["password", "key"].iter().any(|end| name.to_ascii_lowercase().ends_with(end));
     let is_password = is_password_name(name) || name.strip_suffix('s').is_some_and(is_password_name);
@@ -312,7 +312,7 @@ pub fn redis_passwords(line: &str) -> Vec<&str> {
         _ => acl_passwords(&all),
     };
     if found.is_empty() {
-        // In a script, the rule is in quotes.
+        // A script may quote a whole ACL rule, so search inside each quoted string, too.
         found = all.iter().flat_map(|quoted| acl_passwords(&words(quoted))).collect();
     }
     found.retain(|word| !word.is_empty() && !is_placeholder(word));

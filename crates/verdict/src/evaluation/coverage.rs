@@ -147,8 +147,8 @@ impl Evaluator<'_> {
         before.is_true.then(|| "the effect of its step, because the condition was true before it".to_owned())
     }
 
-    /// Describes an object that met the condition on its own. A `never` expectation misses this, because it only forbids all
-    /// objects meeting the condition at once.
+    /// Returns a note if one of the condition's several objects met it. A `never` expectation fails only if all of them meet it
+    /// at the same time.
     fn lone_object(&self, condition: &Condition, windows: &[Span]) -> Option<String> {
         let Condition::Met { objects, wanted, .. } = condition else { return None };
         let Target { kind, key, .. } = self.snapshots_within(windows).find_map(|(snapshot, _)| {

@@ -298,7 +298,7 @@ fn effect_of(fault: &Fault, facts: &Facts) -> Effect {
         | FaultKind::Ring { .. }
         | FaultKind::OfPort { .. } => counted(Effect::HitPacket, Effect::NoPacket),
         FaultKind::PodReset { .. } => counted(Effect::BrokeConnection, Effect::NoConnection),
-        // An agent that is down records the exit only later.
+        // Accept an exit however late it was recorded, because an agent that is down records it only when it is back.
         FaultKind::Crash { .. }
         | FaultKind::Restart { .. }
         | FaultKind::Shutdown { .. }

@@ -169,7 +169,7 @@ function podBox(frame, pod) {
 function formerBox(frame, copy) {
   const { node, cause } = copy;
   const successor = frame.pods.find((pod) => succeeds(pod, copy) && pod.node);
-  const fact = cause === 'nodeRemoved' ? 'Its node was removed, but it still runs' : 'It was declared dead, but may still run';
+  const fact = cause === 'nodeRemoved' ? 'Its node was removed, but it still runs' : 'It was declared dead, but for all the servers know, it may still run';
   return element('div', 'pod former',
     element('h4', '', shortName(copy), element('span', '', 'former copy')),
     element('p', 'bad', successor ? `${fact} beside its successor${successor.name === copy.name ? '' : ` ${shortName(successor)}`} on ${successor.node}.` : `${fact}.`),
@@ -257,7 +257,7 @@ function draw(frame) {
   const notes = frame.absence ? [frame.absence] : [
     frame.problem,
     !leader && 'There is no leader.',
-    twice.length > 0 && `${twice.length === 1 ? twice[0] : `${twice.length} pods`} may run twice.`,
+    twice.length > 0 && `${twice.length === 1 ? twice[0] : `${twice.length} pods`} may run twice, for all the servers know.`,
     frame.pods.length < frame.podCount && `${frame.pods.length} of ${frame.podCount} pods are shown.`,
   ];
   fill(byId('problem'), [document.createTextNode(notes.filter(Boolean).join(' '))]);
