@@ -2,6 +2,8 @@
 
 use std::process::{Command, Stdio};
 
+use time_limit::ChildInTime as _;
+
 use super::check::{FILES, RECIPE, rows};
 use super::*;
 
@@ -53,11 +55,12 @@ fn release_that_could_harm_others_is_refused_and_changes_nothing() {
             "{FILES}---\n{{apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRole, metadata: {{name: {name}}}}}"
         )
     };
+    cluster.apply(&cluster.file("theirs.yaml", &role("theirs").replace(FILES, "")));
     let before = all_objects(&cluster);
     for (manifest, flags, reason) in [
         (FILES.to_owned(), "-n default", "is not empty"),
         (role("new"), "", "--allow-cluster-objects"),
-        (role("view"), "--allow-cluster-objects", "exists already: ClusterRole view"),
+        (role("theirs"), "--allow-cluster-objects", "exists already: ClusterRole theirs"),
         (
             FILES.replace("{name: files}", "{name: files, namespace: default}"),
             "--allow-cluster-objects",
@@ -85,7 +88,7 @@ fn clean_up_removes_only_what_a_killed_check_has_created() {
     let has_pod = || ok(&cluster, "get pods -n team -o name").contains("files-0");
     cluster.wait("the release is installed", has_pod);
     let beside = run(&cluster, "check --context holdfast --clean-up", 0);
-    check.kill().and_then(|()| check.wait()).expect("it can be killed");
+    check.kill().and_then(|()| check.wait_in_time()).expect("it can be killed");
     assert!(beside.stdout.contains("still runs") && all_objects(&cluster).contains("statefulset"), "{beside:#?}");
     run(&cluster, "check --context holdfast --clean-up -n team", 0);
     cluster.wait("the volumes are gone", || all_objects(&cluster) == before);

@@ -105,6 +105,29 @@ pub(super) fn check_privileged(source: &Source, scenario: &Scenario, is_allowed:
     Ok(())
 }
 
+/// Refuses the fields and flags that need a new local cluster, or warns that they have no effect.
+fn check_without_own_cluster(source: &Source, scenario: &Scenario, options: &Options<'_>) -> Result<(), CliError> {
+    if let Some(own) = scenario.own_cluster.as_ref().filter(|own| options.is_named && !own.others.is_empty()) {
+        print::note(format!(
+            "warning: cluster: {} has no effect on a cluster that is already running",
+            own.others.join(", ")
+        ));
+    }
+    if scenario.policy != Policy::Refuse {
+        let reason = "policy: it ends the holds of all pods, so the run needs a new cluster from the field `cluster`";
+        return Err(CliError::in_file(&source.path, reason));
+    }
+    if options.results.keep_volumes.is_some_and(|when| when != KeepVolumes::Never) {
+        return Err(CliError::usage(
+            "--keep-volumes is for a run with its own cluster: this cluster keeps its volumes",
+        ));
+    }
+    if options.privileged.allow_privileged && options.kubernetes.is_none() {
+        print::note("warning: --allow-privileged has no effect on a cluster that is already running");
+    }
+    Ok(())
+}
+
 /// Adds the results of each run to `suites` and `conclusions`.
 async fn run_rounds(
     address: &ClusterAddress,
@@ -120,23 +143,8 @@ async fn run_rounds(
     let is_own = scenario.own_cluster.is_some() && !options.is_named && options.kubernetes.is_none();
     let times = options.times.unwrap_or(scenario.times);
     needs::check(&scenario).map_err(|error| CliError::in_file(&source.path, error))?;
-    if let Some(own) = scenario.own_cluster.as_ref().filter(|own| options.is_named && !own.others.is_empty()) {
-        print::note(format!(
-            "warning: cluster: {} has no effect on a cluster that is already running",
-            own.others.join(", ")
-        ));
-    }
-    if !is_own && scenario.policy != Policy::Refuse {
-        let reason = "policy: it ends the holds of all pods, so the run needs a new cluster from the field `cluster`";
-        return Err(CliError::in_file(&source.path, reason));
-    }
-    if !is_own && options.results.keep_volumes.is_some_and(|when| when != KeepVolumes::Never) {
-        return Err(CliError::usage(
-            "--keep-volumes is for a run with its own cluster: this cluster keeps its volumes",
-        ));
-    }
-    if !is_own && options.privileged.allow_privileged && options.kubernetes.is_none() {
-        print::note("warning: --allow-privileged has no effect on a cluster that is already running");
+    if !is_own {
+        check_without_own_cluster(source, &scenario, options)?;
     }
     let confinement = options.archive.and_then(|archive| archive.confinement.as_ref());
     let allows_privileged = is_own && confinement.is_none() && options.privileged.consent()?;
