@@ -202,7 +202,9 @@ pub(super) struct DatabaseFlags {
 }
 
 #[derive(Debug, Args)]
-#[group(conflicts_with = "context")]
+#[group(conflicts_with = "context", args = [
+    "nodes", "profile", "lost_and_found", "storage_class", "pull", "host_programs", "show", "mirrors", "insecure",
+])]
 pub(super) struct ClusterFlags {
     /// Number of nodes for the release. A further one is kept for the application.
     #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..))]
