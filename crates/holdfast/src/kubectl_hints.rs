@@ -1,6 +1,6 @@
 //! Hints for verbs and flags of kubectl and kind that Holdfast does not have: they name the replacement.
 
-use clap::error::{ContextKind, ContextValue};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 /// Verbs of kubectl and kind that Holdfast does not have.
 const VERBS: &[(&str, &str)] = &[
@@ -41,7 +41,8 @@ pub(crate) fn hint(refused: &clap::Error) -> Option<&'static str> {
         table.iter().find(|(known, _)| *known == word).map(|(_, hint)| *hint)
     };
     let verb = given(ContextKind::InvalidSubcommand).and_then(|verb| find(VERBS, verb));
-    verb.or_else(|| given(ContextKind::InvalidArg).and_then(|flag| find(FLAGS, flag)))
+    let unknown = given(ContextKind::InvalidArg).filter(|_| refused.kind() == ErrorKind::UnknownArgument);
+    verb.or_else(|| unknown.and_then(|flag| find(FLAGS, flag)))
 }
 
 #[cfg(test)]
