@@ -56,9 +56,13 @@ impl Endpoint {
         // The source of such an error may quote the file, with its credentials.
         let file = Kubeconfig::read_from(path)
             .map_err(|error| anyhow!("{}", error.to_string().lines().next().unwrap_or_default()))?;
-        let mut config = Config::from_custom_kubeconfig(file, &KubeConfigOptions::default()).await?;
-        // A proxy would be measured, too.
-        config.proxy_url = None;
+        let proxies: Vec<_> =
+            file.clusters.iter().filter_map(|named| named.cluster.as_ref()?.proxy_url.clone()).collect();
+        let config = Config::from_custom_kubeconfig(file, &KubeConfigOptions::default()).await?;
+        // kube-rs also takes a proxy from the environment. That one is not used.
+        let is_named =
+            proxies.iter().any(|url| url.parse::<hyper::Uri>().is_ok_and(|url| Some(url) == config.proxy_url));
+        ensure!(!is_named, "proxy-url is not supported: connect directly, because a proxy would be measured, too");
         Self::new(config)
     }
 
