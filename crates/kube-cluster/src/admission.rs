@@ -173,11 +173,11 @@ impl KubeCluster {
         }
         for (namespace, kinds) in counts {
             let kinds: Vec<String> = kinds.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
-            crate::say(format!("creating in the namespace {namespace}: {}", kinds.join(", "))).await;
+            runner::progress(format!("creating in the namespace {namespace}: {}", kinds.join(", "))).await;
         }
         if !outside.is_empty() {
             let names: Vec<String> = outside.into_iter().map(describe).collect();
-            crate::say(format!("creating outside of its namespaces: {}", names.join(", "))).await;
+            runner::progress(format!("creating outside of its namespaces: {}", names.join(", "))).await;
         }
     }
 }

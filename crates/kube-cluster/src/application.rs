@@ -2,8 +2,8 @@
 
 use console::error::CliError;
 use runner::ClientPods;
+use runner::client_pods::{add_resources, restrict};
 use scenario::model_load::CLIENTS_LABEL;
-use scenario::words::Words;
 use serde_json::json;
 use timeline::{Key, ObjectKind, StoredKind};
 
@@ -11,8 +11,6 @@ use crate::KubeCluster;
 use crate::requests::Collection;
 
 pub(crate) const CONTAINER: &str = "client";
-const NOBODY: u32 = 65_534;
-const IDLE: &str = "trap exit TERM; while :; do sleep 3600 & wait; done";
 
 impl KubeCluster {
     pub(crate) async fn create_application(&self, wanted: ClientPods<'_>) -> Result<(), CliError> {
@@ -29,14 +27,12 @@ impl KubeCluster {
                 .await?;
         }
         let (objects, own) = (self.observer.snapshot()?, json!({CLIENTS_LABEL: wanted.load}));
-        // A real application brings the policy for its own connections.
         if objects
             .keys(ObjectKind::Stored(StoredKind::NetworkPolicy))
             .iter()
             .any(|key| key.namespace.as_str() == namespace)
         {
-            let spec = json!({"podSelector": {"matchLabels": own}, "policyTypes": ["Egress"], "egress": [{}]});
-            let policy = json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": name, "labels": own}, "spec": spec});
+            let policy = wanted.egress_policy(&json!({"name": name, "labels": own}));
             self.apply_objects(vec![policy], namespace).await?;
         }
         let image = wanted.image.unwrap_or(&self.options.helper_image);
@@ -49,20 +45,15 @@ impl KubeCluster {
             .and_then(|pod| objects.json(ObjectKind::Pod, &pod.key))
             .unwrap_or_default();
         let container = json!({"name": CONTAINER, "image": image, "imagePullPolicy": "IfNotPresent",
-            "command": wanted.idle.unwrap_or(&Words::Text(IDLE.to_owned())).argv(&[])});
+            "command": wanted.idle_command()});
         let mut pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": application.labels},
             "spec": {"terminationGracePeriodSeconds": 1, "automountServiceAccountToken": false,
                 "imagePullSecrets": model["spec"]["imagePullSecrets"], "containers": [container]}});
         pod["metadata"]["labels"][CLIENTS_LABEL] = wanted.load.into();
         // Pod Security or a quota may refuse the plain pod.
         if self.api.create(&pods, &pod, true).await.is_err_and(|error| error.has_code(403)) {
-            pod["spec"]["securityContext"] =
-                json!({"runAsNonRoot": true, "runAsUser": NOBODY, "seccompProfile": {"type": "RuntimeDefault"}});
-            let container = &mut pod["spec"]["containers"][0];
-            container["securityContext"] =
-                json!({"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}});
-            container["resources"] =
-                json!({"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"cpu": "500m", "memory": "128Mi"}});
+            restrict(&mut pod["spec"]);
+            add_resources(&mut pod["spec"]);
         }
         self.api.create(&pods, &pod, false).await?;
         Ok(self.observer.refresh(&pods).await.map(drop)?)

@@ -10,10 +10,10 @@ use timeline::ObjectKind;
 use tokio::time::Instant;
 
 use crate::admission::{Placed, defined_by};
+use crate::drain;
 use crate::inventory::{Inventory, RECORD_KEY, RECORD_NAME, RELEASE_KINDS, RENEW_EVERY, RUN_LABEL, SHARED_KINDS};
 use crate::observer::INTERNAL_LABEL;
 use crate::requests::{Api, Collection, Error, meta};
-use crate::{drain, say};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// How long an operator gets to remove its finalizers, before it is removed itself.
@@ -98,7 +98,7 @@ pub(crate) async fn remove(api: &Api, inventories: &[Inventory], is_dead: bool) 
         if api.list(&defined, "").await.is_ok_and(|objects| !objects.iter().any(is_foreign)) {
             continue;
         }
-        say(format!(
+        runner::progress(format!(
             "warning: the definition {} is left, because others may have objects of it",
             meta(&definition, "name")
         ))
@@ -267,7 +267,7 @@ impl<'a> Place<'a> {
             if has_label(&object, self.inventory) || release_namespace == self.namespace && self.is_own(&object) {
                 found.push((collection.clone(), object));
             } else if collection.namespace.is_empty() && release_namespace.is_null() {
-                say(format!(
+                runner::progress(format!(
                     "warning: {} {name} is left, because nothing shows that it belongs to the check",
                     collection.kind
                 ))
@@ -292,7 +292,9 @@ impl<'a> Place<'a> {
         };
         for name in all.iter().filter(is_retained).map(|volume| meta(volume, "name")) {
             match self.api.merge(&volumes, name, &json!({"spec": {"persistentVolumeReclaimPolicy": "Delete"}})).await {
-                Err(error) if error.has_code(403) => say(format!("warning: the volume {name} stays: {error}")).await,
+                Err(error) if error.has_code(403) => {
+                    runner::progress(format!("warning: the volume {name} stays: {error}")).await
+                }
                 patched => drop(patched?),
             }
         }
@@ -307,8 +309,11 @@ impl<'a> Place<'a> {
             .filter_map(|claim| claim["spec"]["volumeName"].as_str())
             .collect();
         if !names.is_empty() {
-            say(format!("note: you may not see volumes; these stay if their class retains them: {}", names.join(", ")))
-                .await;
+            runner::progress(format!(
+                "note: you may not see volumes; these stay if their class retains them: {}",
+                names.join(", ")
+            ))
+            .await;
         }
         Ok(())
     }

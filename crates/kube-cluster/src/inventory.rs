@@ -81,7 +81,8 @@ impl KubeCluster {
         let record = self.api.create(&records, &self.record_object(created), false).await?;
         lock(&self.records).push((records, meta(&record, "uid").to_owned(), created));
         if exists {
-            crate::say(format!("all that is created in the namespace {name} from now on is removed in the end")).await;
+            runner::progress(format!("all that is created in the namespace {name} from now on is removed in the end"))
+                .await;
         }
         self.save_inventory().await?;
         self.observer.watch_namespace(name).await?;

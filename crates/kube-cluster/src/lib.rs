@@ -111,11 +111,6 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Prints a note, even from within a step whose output is dropped.
-async fn say(text: String) {
-    print::recording(async { print::note(text) }, 0, true).await;
-}
-
 /// Waits until `obstacle` returns none. After the timeout, the last one is the error.
 async fn wait_until(
     timeout_ms: Option<u64>,
@@ -157,7 +152,9 @@ impl KubeCluster {
             faults: Mutex::default(),
         });
         cluster.observer.spawn(Arc::clone(&cluster).keep_renewing());
-        cluster.observer.spawn(Arc::clone(&cluster).keep_helpers_ready());
+        if options.allows_privileged {
+            cluster.observer.spawn(Arc::clone(&cluster).keep_helpers_ready());
+        }
         Ok(cluster)
     }
 
@@ -167,7 +164,8 @@ impl KubeCluster {
         self.observer.stop().await;
         let (inventory, began) = ([lock(&self.inventory).clone()], Instant::now());
         if !inventory[0].namespaces.is_empty() {
-            say(format!("removing the installation from {}", print::some_names(&inventory[0].namespaces))).await;
+            runner::progress(format!("removing the installation from {}", print::some_names(&inventory[0].namespaces)))
+                .await;
         }
         loop {
             let removing = async {
@@ -205,7 +203,7 @@ impl KubeCluster {
         if self.options.allows_privileged
             && let Err(error) = self.api.create(&pods, &self.helper_pod("any"), true).await
         {
-            say(format!("note: {}", CliError::from(error))).await;
+            runner::progress(format!("note: {}", CliError::from(error))).await;
             lock(&self.denied).push(Ability::PodFaults);
         }
         Ok(())

@@ -3,6 +3,7 @@
 //! A [`Session`] holds the state that a run needs from its setup on. A [`Stage`] adds the loads, and then executes either all steps
 //! of the scenario, or many short episodes. Each run or episode is recorded as a timeline.
 
+pub mod client_pods;
 mod cluster;
 pub mod container_logs;
 pub mod containers;
@@ -34,4 +35,9 @@ pub use self::stage::Stage;
 /// Milliseconds since 1970, measured on the monotonic clock of tokio, so that tests can pause time.
 pub fn now_ms() -> u64 {
     fault_hooks::true_ms_at(tokio::time::Instant::now().into_std())
+}
+
+/// Prints a note from within a stage, which drops all other output.
+pub async fn progress(text: impl AsRef<str>) {
+    console::print::recording(async { console::print::note(text) }, 0, true).await;
 }

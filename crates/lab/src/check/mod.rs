@@ -38,6 +38,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use ::runner::progress;
 use anyhow::Context as _;
 use clap::ValueEnum as _;
 use cli::commands::up::StorageClass;
@@ -341,9 +342,4 @@ fn default_class(given: Option<StorageClass>) -> Found {
         Ok(Some(reason)) => found(STANDARD_CLASS, &format!("fuse would miss sync and syncfs: {reason}")),
         Err(error) => found(STANDARD_CLASS, &format!("fuse is off: {error}")),
     }
-}
-
-/// Prints a note from within a stage, which drops all other output.
-async fn progress(text: impl AsRef<str>) {
-    print::recording(async { print::note(text) }, 0, true).await;
 }

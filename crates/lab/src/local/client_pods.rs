@@ -14,14 +14,12 @@ use domain::spec::{Container, Template};
 use domain::{ObjectKind, StoredKind};
 use local_cluster::{CLIENT_NODE_KEY, ClusterFile, Layout};
 use runner::ClientPods;
+use runner::client_pods::{add_resources, restrict};
 use scenario::model_load::CLIENTS_LABEL;
-use scenario::words::Words;
 use serde_json::json;
 
 /// A ready-made client needs only the network of its pod.
 const EMPTY_IMAGE: &str = "holdfast/pause";
-const NOBODY: u32 = 65_534;
-const IDLE: &str = "trap exit TERM; while :; do sleep 3600 & wait; done";
 
 /// A pod without a security context.
 fn plain_template() -> Template {
@@ -44,20 +42,16 @@ pub(super) async fn create(client: &Client, dir: &Path, pods: ClientPods<'_>) ->
     let labels = json!({CLIENTS_LABEL: pods.load});
     let mut container = json!({"name": "client", "image": pods.image.unwrap_or(EMPTY_IMAGE)});
     if pods.image.is_some() {
-        container["command"] = pods.idle.unwrap_or(&Words::Text(IDLE.to_owned())).argv(&[]).into();
+        container["command"] = pods.idle_command().into();
     }
     let mut pod = json!({"terminationGracePeriodSeconds": 1, "containers": [container]});
     let state = tokio::task::block_in_place(|| trace::logs::newest_state(dir))?;
     if state.pod_security_refusal(&pods.namespace.into(), &plain_template()).is_some() {
-        pod["securityContext"] =
-            json!({"runAsNonRoot": true, "runAsUser": NOBODY, "seccompProfile": {"type": "RuntimeDefault"}});
-        pod["containers"][0]["securityContext"] =
-            json!({"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}});
+        restrict(&mut pod);
     }
     let has = |kind| state.keys(ObjectKind::Stored(kind), Some(&pods.namespace.into())).next().is_some();
     if has(StoredKind::ResourceQuota) && !has(StoredKind::LimitRange) {
-        pod["containers"][0]["resources"] =
-            json!({"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"cpu": "500m", "memory": "128Mi"}});
+        add_resources(&mut pod);
     }
     let metadata = json!({"name": name(pods.load), "namespace": pods.namespace});
     let mut objects = Vec::new();
@@ -70,10 +64,8 @@ pub(super) async fn create(client: &Client, dir: &Path, pods: ClientPods<'_>) ->
             let metadata = json!({"name": pods.namespace, "labels": application.namespace_labels});
             objects.push(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}));
         }
-        // A real application brings the policy for its own connections.
         if state.network_policies().any(|policy| policy.key.namespace.as_str() == pods.namespace) {
-            let spec = json!({"podSelector": {"matchLabels": labels}, "policyTypes": ["Egress"], "egress": [{}]});
-            objects.push(json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": metadata, "spec": spec}));
+            objects.push(pods.egress_policy(&metadata));
         }
         pod["nodeSelector"] = json!({CLIENT_NODE_KEY: "true"});
         pod["tolerations"] = json!([{"key": CLIENT_NODE_KEY, "operator": "Exists"}]);

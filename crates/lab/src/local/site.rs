@@ -7,7 +7,6 @@ use console::error::CliError;
 use console::print;
 use kube_cluster::{KubeCluster, Options};
 use scenario::Scenario;
-use scenario::policy::Policy;
 use timeline::source::Source;
 
 use super::own_cluster::{LeftBehind, OwnCluster};
@@ -22,9 +21,8 @@ pub(super) enum Site {
 
 impl Site {
     pub(super) async fn in_kubernetes(options: &Options, source: &Source, plan: &Scenario) -> Result<Self, CliError> {
-        let fields = [("operator", plan.operator.is_some()), ("policy", plan.policy != Policy::Refuse)];
-        if let Some((field, _)) = fields.into_iter().find(|(_, is_used)| *is_used) {
-            return Err(CliError::in_file(&source.path, format!("{field}: it works only in a local cluster")));
+        if plan.operator.is_some() {
+            return Err(CliError::in_file(&source.path, "operator: it works only in a local cluster"));
         }
         let connecting =
             KubeCluster::connect(options, source.dir(), |words, dir| Box::pin(tools::helm_output(words, dir)));
