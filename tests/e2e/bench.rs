@@ -154,6 +154,18 @@ fn an_interrupted_measurement_deletes_its_objects() {
 }
 
 #[test]
+fn a_kubeconfig_with_a_proxy_is_refused() {
+    let place = Cluster::prepared(&[]);
+    let cluster = "{server: 'https://127.0.0.1:1', proxy-url: 'http://127.0.0.1:2'}";
+    let text = format!(
+        "current-context: c\ncontexts: [{{name: c, context: {{cluster: c}}}}]\nclusters: [{{name: c, cluster: {cluster}}}]"
+    );
+    let kubeconfig = format!("--kubeconfig={}", place.file("config.yaml", &text).display());
+    let said = without_cluster(&["bench", "kubernetes", &kubeconfig]);
+    assert!(said.code == Some(1) && said.stderr.contains("proxy-url"), "{said:#?}");
+}
+
+#[test]
 fn a_measurement_that_cannot_work_ends_with_the_reason() {
     let table = [
         ("kubernetes --server-argument=--nonsense", 1, "unexpected argument '--nonsense'"),
