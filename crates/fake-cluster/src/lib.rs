@@ -178,10 +178,7 @@ impl Cluster for FakeCluster {
         Box::pin(async { Err(unsupported("loads without a model")) })
     }
 
-    fn custom_kind<'a>(
-        &'a self,
-        _: &'a CustomObject,
-    ) -> LocalBoxFuture<'a, Result<(String, Option<String>), CliError>> {
+    fn custom_kind<'a>(&'a self, _: &'a CustomObject) -> LocalBoxFuture<'a, Result<(String, Option<u64>), CliError>> {
         Box::pin(async { Err(unsupported("custom kinds")) })
     }
 

@@ -26,6 +26,7 @@ use crate::{KubeCluster, lock, wait_until};
 
 /// How long a new definition may take to be served, and a new webhook to answer.
 const SERVED_WITHIN: Duration = Duration::from_secs(120);
+const ANNOUNCE_AFTER: Duration = Duration::from_secs(10);
 const APPLY_EVERY: Duration = Duration::from_secs(1);
 
 /// Parses the objects of a manifest as they are, without the checks of Holdfast's own API.
@@ -199,6 +200,7 @@ impl KubeCluster {
             if self.is_outside(&collection) {
                 object["metadata"]["labels"][RUN_LABEL] = self.id.as_str().into();
             }
+            let mut is_announced = false;
             while let Err(error) = self.api.apply(&collection, &object).await {
                 if !(error.has_code(404) || error.has_code(500))
                     || collection.definition().is_none()
@@ -210,6 +212,14 @@ impl KubeCluster {
                         meta(&object, "name"),
                         CliError::from(error)
                     )));
+                }
+                if began.elapsed() >= ANNOUNCE_AFTER && !std::mem::replace(&mut is_announced, true) {
+                    runner::progress(format!(
+                        "waiting to create {} {}: {error}",
+                        collection.kind,
+                        meta(&object, "name")
+                    ))
+                    .await;
                 }
                 tokio::time::sleep(APPLY_EVERY).await;
             }

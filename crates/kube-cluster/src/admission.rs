@@ -1,5 +1,6 @@
 //! Decides whether a run may create the objects of a release.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use console::error::CliError;
@@ -15,7 +16,7 @@ const DEFINITION: &str = "CustomResourceDefinition";
 /// An object of a release, with the collection that it goes to.
 pub(crate) type Placed = (Collection, Value);
 
-fn describe((collection, object): &Placed) -> String {
+pub(crate) fn describe((collection, object): &Placed) -> String {
     format!("{} {}", collection.kind, meta(object, "name"))
 }
 
@@ -51,18 +52,22 @@ impl KubeCluster {
     /// Finds the collection of each object. `namespace` is for those that name none.
     pub(crate) async fn place(&self, objects: Vec<Value>, namespace: &str) -> Result<Vec<Placed>, CliError> {
         let definitions: Vec<Value> = objects.iter().filter(|object| object["kind"] == DEFINITION).cloned().collect();
-        let mut placed = Vec::new();
+        let (mut placed, mut served) = (Vec::new(), BTreeMap::<[String; 3], Collection>::new());
         for object in objects {
             let [api_version, kind] = ["apiVersion", "kind"].map(|field| object[field].as_str().unwrap_or_default());
             let namespace = Some(meta(&object, "namespace")).filter(|own| !own.is_empty()).unwrap_or(namespace);
             api::name::check_label(namespace)
                 .map_err(|error| CliError::usage(format!("namespace {namespace}: {error}")))?;
             let mut defined = definitions.iter().filter_map(|definition| defined_by(definition, namespace));
-            let collection =
-                match defined.find(|one| one.kind == kind && api_version.split('/').next() == Some(one.group())) {
-                    Some(collection) => Collection { api_version: api_version.to_owned(), ..collection },
-                    None => self.api.discover(api_version, kind, namespace).await?.0,
-                };
+            let collection = match defined
+                .find(|one| one.kind == kind && api_version.split('/').next() == Some(one.group()))
+            {
+                Some(collection) => Collection { api_version: api_version.to_owned(), ..collection },
+                None => match served.entry([api_version, kind, namespace].map(str::to_owned)) {
+                    Entry::Occupied(known) => known.get().clone(),
+                    Entry::Vacant(new) => new.insert(self.api.discover(api_version, kind, namespace).await?.0).clone(),
+                },
+            };
             placed.push((collection, object));
         }
         Ok(placed)

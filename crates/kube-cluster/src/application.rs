@@ -8,6 +8,7 @@ use serde_json::json;
 use timeline::{Key, ObjectKind, StoredKind};
 
 use crate::KubeCluster;
+use crate::inventory::RUN_LABEL;
 use crate::requests::Collection;
 
 pub(crate) const CONTAINER: &str = "client";
@@ -50,6 +51,7 @@ impl KubeCluster {
             "spec": {"terminationGracePeriodSeconds": 1, "automountServiceAccountToken": false,
                 "imagePullSecrets": model["spec"]["imagePullSecrets"], "containers": [container]}});
         pod["metadata"]["labels"][CLIENTS_LABEL] = wanted.load.into();
+        pod["metadata"]["labels"][RUN_LABEL] = self.id.as_str().into();
         // Pod Security or a quota may refuse the plain pod.
         if self.api.create(&pods, &pod, true).await.is_err_and(|error| error.has_code(403)) {
             restrict(&mut pod["spec"]);

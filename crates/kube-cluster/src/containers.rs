@@ -15,6 +15,7 @@ use kube::api::{AttachParams, AttachedProcess, LogParams};
 use runner::containers::{
     Command, CommandProcess, ContainerRuntime, EnvChanges, InputStream, LogBatch, LogReader, OutputStream,
 };
+use scenario::recipe::PASSWORD_VARIABLE;
 use timeline::Key;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::task::JoinSet;
@@ -68,6 +69,31 @@ impl Runtime {
         let pod = lock(&self.observer.seen).log.snapshot().pod(&key).filter(|pod| pod.uid == process.uid)?;
         let status = pod.container_statuses().find(|status| status.name == name)?;
         status.restart_count.unsigned_abs().checked_sub(process.attempt?)
+    }
+
+    /// Whether the container has `sh`. It is tried once for each image.
+    async fn has_shell(&self) -> anyhow::Result<bool> {
+        let (key, name) = self.place();
+        let pod = self.observer.snapshot()?.pod(&key).context("the pod is gone")?;
+        let image =
+            pod.containers().find(|one| one.name == name).context("the pod has no such container")?.image.clone();
+        if let Some(known) = lock(&self.observer.seen).shells.get(&image) {
+            return Ok(*known);
+        }
+        let (pods, params) = (self.observer.api.pods(key.namespace.as_str()), AttachParams::default().container(name));
+        let trial = in_time(pods.exec(key.name.as_str(), ["sh", "-c", ":"], &params)).await?;
+        // A runtime reports a missing program either as a shell would, or as an error.
+        let has_shell = match Process::of_exec(trial)?.wait().await {
+            Ok(0) => true,
+            Ok(127) => false,
+            Err(error) if error.to_string().contains("executable file not found") => false,
+            ended => anyhow::bail!("sh has ended with {}", ended?),
+        };
+        if lock(&self.observer.seen).shells.insert(image.clone(), has_shell).is_none() && !has_shell {
+            runner::progress(format!("note: {image} has no sh, so commands get only the container's own variables"))
+                .await;
+        }
+        Ok(has_shell)
     }
 
     /// Reads the log until the attempt has ended. The kubelet keeps only the logs of the last two attempts.
@@ -146,6 +172,15 @@ impl ContainerRuntime for Runtime {
 
     async fn exec(&self, argv: Vec<String>, env: &EnvChanges, has_stdin: bool) -> anyhow::Result<Command> {
         let (key, container) = self.place();
+        let none = EnvChanges::new();
+        let env = if env.is_empty() || argv[0] == "sh" || Box::pin(self.has_shell()).await? {
+            env
+        } else {
+            let has_password =
+                env.get(PASSWORD_VARIABLE).is_some_and(|word| word.as_ref().is_some_and(|word| !word.is_empty()));
+            anyhow::ensure!(!has_password, "the image has no sh, which --context needs to pass a password");
+            &none
+        };
         let shell = ["sh", "-c", WITH_VARIABLES, "sh"].into_iter().filter(|_| !env.is_empty()).map(str::to_owned);
         let params = AttachParams::default().container(container).stdin(has_stdin || !env.is_empty());
         let pods = self.observer.api.pods(key.namespace.as_str());

@@ -1,5 +1,6 @@
 //! Cordons one node, and evicts the pods of the run from it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use timeline::ObjectKind;
 use timeline::watch::Version;
 
 use crate::inventory::RUN_LABEL;
+use crate::place::Place;
 use crate::requests::{Api, Collection, Error, meta};
 use crate::{KubeCluster, lock};
 
@@ -58,9 +60,11 @@ impl KubeCluster {
             }
         }
         print::line(format!("node/{name} cordoned"));
+        let own = self.own_uids().await?;
         let is_evicted = |version: &&Arc<Version>| {
             version.pod().is_some_and(|pod| {
                 pod.spec.node_name == name
+                    && own.contains(&pod.metadata.uid)
                     && !pod.has_terminal_phase()
                     && !pod.metadata.labels.contains_key(CLIENTS_LABEL)
                     && pod.controller().is_some_and(|owner| owner.kind != "DaemonSet")
@@ -76,6 +80,17 @@ impl KubeCluster {
             Ok((!names.is_empty()).then(|| format!("{} did not leave the node", some_names(names))))
         };
         crate::wait_until(args.timeout, left).await
+    }
+
+    /// The UIDs of the run's objects. Others may have put pods into a namespace that it has borrowed.
+    async fn own_uids(&self) -> Result<BTreeSet<String>, Error> {
+        let (inventory, mut uids) = (lock(&self.inventory).clone(), BTreeSet::new());
+        for namespace in &inventory.namespaces {
+            if let Some(place) = Place::find(&self.api, &inventory, namespace, false).await? {
+                uids.extend(place.contents().await?.iter().map(|(_, object)| meta(object, "uid").to_owned()));
+            }
+        }
+        Ok(uids)
     }
 
     /// Evicts a pod. Retries while a disruption budget refuses that.

@@ -100,6 +100,7 @@ impl KubeCluster {
             return failed(output);
         };
         let objects = self.place([crds, objects].concat(), namespace).await?;
+        lock(&self.inventory).releases.extend(words.get(2).cloned());
         self.admit(&objects).await?;
         let outside = objects.iter().filter(|(collection, _)| self.is_outside(collection));
         let outside: Vec<_> =

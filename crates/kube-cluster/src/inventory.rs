@@ -23,6 +23,8 @@ pub(crate) const RECORD_NAME: &str = "holdfast-inventory";
 pub(crate) const RECORD_KEY: &str = "inventory.json";
 /// A running process rewrites its records this often.
 pub(crate) const RENEW_EVERY: Duration = Duration::from_secs(3);
+/// A run is dead if its record has not changed for this long. An object that was created so long after that is not its own.
+pub(crate) const DEAD_AFTER: Duration = RENEW_EVERY.saturating_mul(4);
 /// A namespace is empty if it has no object of these kinds.
 pub(crate) const RELEASE_KINDS: [ObjectKind; 8] = {
     use ObjectKind::{CronJob, DaemonSet, Deployment, Job, PersistentVolumeClaim, Pod, Service, StatefulSet};
@@ -45,6 +47,9 @@ pub(crate) struct Inventory {
     pub(crate) earlier: BTreeSet<String>,
     /// The objects of the manifests, each with its name.
     pub(crate) objects: BTreeSet<(Collection, String)>,
+    /// The names of its Helm releases.
+    #[serde(default)]
+    pub(crate) releases: BTreeSet<String>,
     /// The node that the run has cordoned, or is about to.
     pub(crate) node: Option<String>,
     /// The seconds from the creation of this record until its last renewal.
@@ -80,10 +85,6 @@ impl KubeCluster {
         // If two runs take a namespace at once, this fails for one of them.
         let record = self.api.create(&records, &self.record_object(created), false).await?;
         lock(&self.records).push((records, meta(&record, "uid").to_owned(), created));
-        if exists {
-            runner::progress(format!("all that is created in the namespace {name} from now on is removed in the end"))
-                .await;
-        }
         self.save_inventory().await?;
         self.observer.watch_namespace(name).await?;
         self.find_abilities(name).await

@@ -1,7 +1,8 @@
 //! A user's Kubernetes as a [`Cluster`]. docs/reference/kubernetes-checks.md has its rules.
 //!
 //! A run takes its namespaces in `inventory.rs`, and `admission.rs` decides what `helm.rs` and `actions.rs` may create there.
-//! `observer.rs` watches them, `injection.rs` and `drain.rs` cause the faults, and `clean_up.rs` removes it all.
+//! `observer.rs` watches them, `injection.rs` and `drain.rs` cause the faults, and `clean_up.rs` removes all that `place.rs` and
+//! `ownership.rs` find to be the run's.
 
 mod actions;
 mod admission;
@@ -15,6 +16,8 @@ mod helpers;
 mod injection;
 mod inventory;
 mod observer;
+mod ownership;
+mod place;
 mod requests;
 mod tunnels;
 
@@ -48,6 +51,8 @@ use self::inventory::Inventory;
 use self::observer::Observer;
 use self::requests::{Api, Collection};
 
+/// The default of [`Options::helper_image`].
+pub const HELPER_IMAGE: &str = "busybox";
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// How long the removal is tried again while the API server is unreachable.
 const REMOVE_WITHIN: Duration = Duration::from_secs(60);
@@ -72,6 +77,17 @@ impl Options {
             Ability::Everything => Some("only a local check can do it"),
             Ability::PodFaults | Ability::Drain => None,
         }
+    }
+
+    /// The flags that give these options, without `--context`.
+    pub fn flags(&self) -> Vec<String> {
+        let flags = [
+            ("--allow-cluster-objects".to_owned(), self.allows_cluster_objects),
+            ("--allow-drain".to_owned(), self.allows_drain),
+            ("--allow-privileged".to_owned(), self.allows_privileged),
+            (format!("--helper-image={}", self.helper_image), self.helper_image != HELPER_IMAGE),
+        ];
+        flags.into_iter().filter_map(|(flag, is_given)| is_given.then_some(flag)).collect()
     }
 
     fn clean_up_command(&self) -> String {
@@ -124,6 +140,17 @@ async fn wait_until(
         tokio::time::sleep(LOOK_EVERY).await;
     }
     Ok(())
+}
+
+/// Turns a lack of rights into a note on its consequence.
+async fn unless_forbidden<T>(answer: Result<T, requests::Error>, consequence: &str) -> Result<Option<T>, CliError> {
+    match answer {
+        Err(error) if error.has_code(403) => {
+            runner::progress(format!("note: {consequence}: {error}")).await;
+            Ok(None)
+        }
+        answer => Ok(Some(answer?)),
+    }
 }
 
 async fn connect(context: &str) -> Result<Api, CliError> {
@@ -311,18 +338,19 @@ impl Cluster for KubeCluster {
     fn custom_kind<'a>(
         &'a self,
         object: &'a CustomObject,
-    ) -> LocalBoxFuture<'a, Result<(String, Option<String>), CliError>> {
+    ) -> LocalBoxFuture<'a, Result<(String, Option<u64>), CliError>> {
         Box::pin(async move {
-            let (collection, can_scale) = self.api.discover(&object.api_version, &object.kind, "").await?;
-            let definitions = lock(&self.definitions);
-            let definition =
-                definitions.iter().find(|one| Some(requests::meta(one, "name")) == collection.definition().as_deref());
-            let versions = definition.and_then(|one| one["spec"]["versions"].as_array()).into_iter().flatten();
-            let path = versions.into_iter().find_map(|one| one["subresources"]["scale"]["specReplicasPath"].as_str());
-            // Only an administrator can read a definition that the run has not created.
-            let pointer = can_scale.then(|| path.unwrap_or(".spec.replicas").replace('.', "/"));
-            Ok((format!("{}.{}", object.kind.to_lowercase(), collection.group()), pointer))
+            let (name, namespace) = (&object.metadata.name, &object.metadata.namespace);
+            let (collection, can_scale) = self.api.discover(&object.api_version, &object.kind, namespace).await?;
+            let replicas = if can_scale { self.api.replicas(&collection, name).await } else { Ok(None) };
+            let replicas = unless_forbidden(replicas, "the object cannot be scaled").await?.flatten();
+            Ok((format!("{}.{}", object.kind.to_lowercase(), collection.group()), replicas))
         })
+    }
+
+    async fn may_create(&self, account: &str, kind: ObjectKind, namespace: &str) -> Result<bool, CliError> {
+        let answer = self.api.may_create(account, &Collection::of(kind, namespace)).await;
+        Ok(unless_forbidden(answer, &format!("it is unknown whether {account} is an operator")).await? == Some(true))
     }
 
     fn record(&self, timeline: &mut Timeline, run_state: &RunState) -> Result<(), CliError> {
@@ -337,6 +365,7 @@ impl Cluster for KubeCluster {
         let whole = Timeline { log: Some(Arc::new(seen.log.clone())), ..Timeline::default() };
         timeline.inputs.earlier_secrets = report::secrets::values_in_log(&whole).into_iter().collect();
         timeline.inputs.context = Some(self.options.context.clone());
+        timeline.inputs.context_flags = self.options.flags();
         timeline.log = Some(Arc::new(seen.log.since(run_state.since_ms)));
         let facts = &mut timeline.facts;
         facts.processes =

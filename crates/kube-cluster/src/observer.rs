@@ -1,6 +1,6 @@
 //! Watches the objects in the namespaces of a run, and the connection to the API server.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -57,6 +57,8 @@ pub(crate) struct Seen {
     /// The periods in which the API server was unreachable, or a tunnel through it was broken.
     pub(crate) disconnections: Vec<Span>,
     pub(crate) is_disconnected: bool,
+    /// Whether an image has `sh`.
+    pub(crate) shells: BTreeMap<String, bool>,
     watched: BTreeSet<Collection>,
     /// Why the run cannot go on, such as an object that could not be read.
     pub(crate) failure: Option<String>,

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use anyhow::Context as _;
 use console::error::CliError;
 use futures_util::Stream;
 use k8s_openapi::api::core::v1::Pod;
@@ -168,6 +167,11 @@ impl Api {
         self.send(of.request().patch(name, &PatchParams::default(), &Patch::Merge(patch))).await
     }
 
+    /// The desired replicas of an object, from its subresource `scale`.
+    pub(crate) async fn replicas(&self, of: &Collection, name: &str) -> Result<Option<u64>, Error> {
+        Ok(self.send(of.request().get_subresource("scale", name)).await?["spec"]["replicas"].as_u64())
+    }
+
     pub(crate) async fn scale(&self, of: &Collection, name: &str, replicas: i32) -> Result<Value, Error> {
         let patch = Patch::Merge(&json!({"spec": {"replicas": replicas}}));
         self.send(of.request().patch_subresource("scale", name, &PatchParams::default(), &patch)).await
@@ -200,20 +204,39 @@ impl Api {
         Ok(answer["status"]["allowed"] == true)
     }
 
+    /// Whether a service account, given as `NAMESPACE/NAME`, may create objects in a collection. The role `admin` may ask that.
+    pub(crate) async fn may_create(&self, account: &str, of: &Collection) -> Result<bool, Error> {
+        let attributes =
+            json!({"verb": "create", "group": of.group(), "resource": of.plural, "namespace": of.namespace});
+        let user = format!("system:serviceaccount:{}", account.replacen('/', ":", 1));
+        let review = json!({"apiVersion": "authorization.k8s.io/v1", "kind": "LocalSubjectAccessReview",
+            "metadata": {"namespace": of.namespace}, "spec": {"user": user, "resourceAttributes": attributes}});
+        let reviews = Request::new(format!(
+            "/apis/authorization.k8s.io/v1/namespaces/{}/localsubjectaccessreviews",
+            of.namespace
+        ));
+        let answer = self.send(reviews.create(&PostParams::default(), review.to_string().into_bytes())).await?;
+        Ok(answer["status"]["allowed"] == true)
+    }
+
     /// Finds the collection for a kind in a namespace, and whether it has the subresource `scale`.
     pub(crate) async fn discover(
         &self,
         api_version: &str,
         kind: &str,
         namespace: &str,
-    ) -> anyhow::Result<(Collection, bool)> {
-        let unknown = || format!("the cluster does not serve the kind {kind} in {api_version}");
+    ) -> Result<(Collection, bool), Error> {
+        let message = format!("the cluster does not serve the kind {kind} in {api_version}");
         let served = match api_version.contains('/') {
             true => in_time(self.0.list_api_group_resources(api_version)).await,
             false => in_time(self.0.list_core_api_resources(api_version)).await,
         };
-        let served = served.with_context(unknown)?.resources;
-        let found = served.iter().find(|one| one.kind == kind && !one.name.contains('/')).with_context(unknown)?;
+        let served = match served {
+            Err(error) if error.has_code(404) => Vec::new(),
+            served => served?.resources,
+        };
+        let found = served.iter().find(|one| one.kind == kind && !one.name.contains('/'));
+        let found = found.ok_or(Error::Status { code: 404, message })?;
         let namespace = if found.namespaced { namespace } else { "" };
         let [api_version, kind, plural, namespace] = [api_version, kind, &found.name, namespace].map(str::to_owned);
         let can_scale = served.iter().any(|one| one.name == format!("{plural}/scale"));

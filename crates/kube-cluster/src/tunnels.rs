@@ -15,7 +15,7 @@ use kube::api::AttachParams;
 use runner::now_ms;
 use scenario::model_load::CLIENTS_LABEL;
 use timeline::{Key, ObjectKind, Snapshot, StoredKind};
-use tokio::io::copy;
+use tokio::io::{AsyncReadExt as _, copy};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
@@ -23,6 +23,11 @@ use crate::application::CONTAINER;
 use crate::lock;
 use crate::observer::Observer;
 use crate::requests::in_time;
+
+/// A client waits 2 s for a connection. A tunnel that takes this long to open leaves the database too little of that.
+const SLOW_MS: u64 = 1_500;
+/// Prints `y` as soon as it runs, or `n` if it cannot work. Then it connects.
+const RELAY: &str = r#"command -v nc >/dev/null && printf y || printf n; exec nc -w 10 "$0" "$1""#;
 
 #[derive(Debug)]
 pub(crate) struct PodTunnels {
@@ -66,10 +71,11 @@ impl Tunnels for PodTunnels {
 
 async fn carry(observer: Arc<Observer>, own: Key, server: SocketAddr, mut client: TcpStream) -> anyhow::Result<()> {
     client.set_nodelay(true)?;
-    let (objects, began_ms) = (lock(&observer.seen).log.snapshot(), now_ms());
+    let objects = lock(&observer.seen).log.snapshot();
+    let opening = Opening { observer: &observer, began_ms: now_ms() };
     let (mut from_client, mut to_client) = client.split();
     if objects.pod(&own).is_some_and(|pod| pod.metadata.labels.contains_key(CLIENTS_LABEL)) {
-        let words = ["nc", "-w", "10", &server.ip().to_string(), &server.port().to_string()];
+        let words = ["sh", "-c", RELAY, &server.ip().to_string(), &server.port().to_string()];
         let (pods, params) = (
             observer.api.pods(own.namespace.as_str()),
             AttachParams::default().container(CONTAINER).stdin(true).stderr(false),
@@ -77,8 +83,14 @@ async fn carry(observer: Arc<Observer>, own: Key, server: SocketAddr, mut client
         // No fault hits this pod, so the way to it is broken, and not the database.
         let mut process = in_time(pods.exec(own.name.as_str(), words, &params))
             .await
-            .inspect_err(|_| observer.note_disconnection(began_ms))?;
+            .inspect_err(|_| observer.note_disconnection(opening.began_ms))?;
         let (mut stdin, mut stdout) = process.stdin().zip(process.stdout()).context("no streams")?;
+        if stdout.read_u8().await? != b'y' {
+            let reason = "the application's pod has no nc: name an image with BusyBox in --helper-image";
+            lock(&observer.seen).failure.get_or_insert(reason.to_owned());
+            return Ok(());
+        }
+        drop(opening);
         tokio::select! { sent = copy(&mut from_client, &mut stdin) => sent?, got = copy(&mut stdout, &mut to_client) => got? };
         return Ok(());
     }
@@ -88,9 +100,24 @@ async fn carry(observer: Arc<Observer>, own: Key, server: SocketAddr, mut client
     let mut forwarder = Forwarder(
         in_time(observer.api.pods(pod.namespace.as_str()).portforward(pod.name.as_str(), &[server.port()])).await?,
     );
+    drop(opening);
     let (mut from_pod, mut to_pod) = tokio::io::split(forwarder.0.take_stream(server.port()).context("no stream")?);
     tokio::select! { sent = copy(&mut from_client, &mut to_pod) => sent?, got = copy(&mut from_pod, &mut to_client) => got? };
     Ok(())
+}
+
+/// The time until a tunnel is open or given up. If it is long, it counts as a lost connection, and not as an outage of the database.
+struct Opening<'a> {
+    observer: &'a Observer,
+    began_ms: u64,
+}
+
+impl Drop for Opening<'_> {
+    fn drop(&mut self) {
+        if now_ms().saturating_sub(self.began_ms) >= SLOW_MS {
+            self.observer.note_disconnection(self.began_ms);
+        }
+    }
 }
 
 /// Closes its connection when it is dropped.

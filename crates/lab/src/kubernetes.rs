@@ -2,10 +2,9 @@
 
 use clap::Args;
 use cli::privileged::PrivilegedFlag;
-use console::shell_word;
-use kube_cluster::Options;
+use kube_cluster::{HELPER_IMAGE, Options};
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(crate) struct KubernetesFlags {
     /// Use the cluster of this context in your kubeconfig, in place of a local one.
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
@@ -21,7 +20,6 @@ pub(crate) struct KubernetesFlags {
     helper_image: String,
 }
 
-const HELPER_IMAGE: &str = "busybox";
 pub(crate) const HEADING: &str = "Options for your own Kubernetes";
 
 impl KubernetesFlags {
@@ -34,19 +32,5 @@ impl KubernetesFlags {
             allows_drain: self.allow_drain,
             helper_image: self.helper_image.clone(),
         })
-    }
-
-    /// The given flags, each after a space.
-    pub(crate) fn words(&self, privileged: PrivilegedFlag) -> String {
-        let Some(context) = &self.context else { return String::new() };
-        let image = format!(" --helper-image {}", shell_word(self.helper_image.as_ref()));
-        let flags = [
-            (" --allow-cluster-objects", self.allow_cluster_objects),
-            (" --allow-drain", self.allow_drain),
-            (" --allow-privileged", privileged.allow_privileged),
-            (&image, self.helper_image != HELPER_IMAGE),
-        ];
-        let given: String = flags.into_iter().filter_map(|(flag, is_given)| is_given.then_some(flag)).collect();
-        format!(" --context {}{given}", shell_word(context.as_ref()))
     }
 }

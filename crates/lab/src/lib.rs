@@ -17,6 +17,7 @@ mod golden;
 mod kubernetes;
 pub mod local;
 mod pool;
+mod run_process;
 mod save;
 mod search;
 pub mod sim;

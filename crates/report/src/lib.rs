@@ -48,7 +48,7 @@ use self::secrets::{RunSecrets, Secrets};
 pub const PAGE_FILE: &str = "report.html";
 pub const RESULT_FILE: &str = "result.json";
 
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub struct Out {
     /// Directory in which to keep runs and their reports [default: holdfast-runs].
     #[arg(long, value_name = "DIR")]
@@ -203,7 +203,7 @@ impl Outcome {
         let context = timeline.inputs.context.clone();
         let cluster = context
             .as_ref()
-            .map_or_else(|| cluster.to_owned(), |name| format!(" --context {}", shell_word(name.as_ref())));
+            .map_or_else(|| cluster.to_owned(), |name| context_words(name, &timeline.inputs.context_flags));
         let until_ms = time(facts.ended_ms).max(1);
         // Show a little of the time before the first step, for comparison.
         let since_ms = facts.changes.first().map_or(0, |change| time(change.at_ms)).min(-until_ms / 25);
@@ -393,4 +393,10 @@ pub fn keep(timeline: &Timeline, outcome: &Outcome, below: Option<&Path>, logs: 
         )),
     }
     written.ok()
+}
+
+/// The part of a command line that leads to a user's Kubernetes, with a space before each word.
+pub fn context_words(context: &str, flags: &[String]) -> String {
+    let words = ["--context", context].into_iter().chain(flags.iter().map(String::as_str));
+    words.map(|word| format!(" {}", shell_word(word.as_ref()))).collect()
 }

@@ -78,11 +78,11 @@ pub trait Cluster: Any + Debug + Send + Sync {
         seed: u64,
     ) -> LocalBoxFuture<'a, Result<Vec<Box<dyn PlainClient>>, CliError>>;
 
-    /// Returns the kind of a custom object as `KIND.GROUP`, and the JSON pointer to its replica count if it can be scaled.
+    /// Returns the kind of a custom object as `KIND.GROUP`, and its desired replicas if it can be scaled.
     fn custom_kind<'a>(
         &'a self,
         object: &'a CustomObject,
-    ) -> LocalBoxFuture<'a, Result<(String, Option<String>), CliError>>;
+    ) -> LocalBoxFuture<'a, Result<(String, Option<u64>), CliError>>;
 
     /// Adds the cluster's log, faults and processes since `run_state.since_ms` to the timeline.
     fn record(&self, timeline: &mut Timeline, run_state: &RunState) -> Result<(), CliError>;
@@ -108,6 +108,17 @@ pub trait Cluster: Any + Debug + Send + Sync {
     /// The requests of all service accounts to the API server so far.
     fn requests(&self) -> Result<Vec<ApiRequest>, CliError> {
         Ok(Vec::new())
+    }
+
+    /// Whether a service account, given as `NAMESPACE/NAME`, may create objects of a kind. Only a cluster without
+    /// [`Self::requests`] needs to answer.
+    async fn may_create(
+        &self,
+        _account: &str,
+        _kind: timeline::ObjectKind,
+        _namespace: &str,
+    ) -> Result<bool, CliError> {
+        Ok(false)
     }
 
     /// Returns the exits of the operator that runs as a command under this service account.

@@ -131,6 +131,9 @@ pub struct Inputs {
     /// The context of the kubeconfig, if the run was in a user's Kubernetes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub context: Option<String>,
+    /// The flags with which the user has allowed things in that context.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub context_flags: Vec<String>,
 }
 
 /// A file or a directory that a scenario names.

@@ -177,7 +177,7 @@ impl Target {
 }
 
 pub(super) struct Discovery<'a> {
-    pub(super) job: &'a Job<'a>,
+    pub(super) job: &'a Job,
     pub(super) release: &'a Stages,
     pub(super) installed: &'a Installed<'a>,
     /// The target of the first installation of the new release. `None` in that installation, which prints its conclusions.
@@ -207,7 +207,7 @@ impl Discovery<'_> {
             disk_faults: DiskFaults::from_volumes(&snapshot),
             ..Target::default()
         };
-        target.pods = pods::find(&objects, &args.database, protocols, *namespace, &mut target.found)?;
+        target.pods = pods::find(&objects, &args.database, protocols, namespace.as_deref(), &mut target.found)?;
         target.operator = Box::pin(Operator::find(self.installed, &objects, &target.pods)).await?;
         target.found.extend(target.operator.as_ref().map(Operator::describe));
         if target.has_volumes {

@@ -18,7 +18,7 @@ const HELM: &str = "Helm options";
 const DATABASE: &str = "Options that override detected settings";
 const CLUSTER: &str = "Cluster options";
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub struct Check {
     /// A chart, as `helm install` takes it; or a file or a directory with manifests. Several are installed in turn, such as an operator
     /// and its database. The flags are for the last; quote an earlier one with its own, as in './operator -n system -f values.yaml'.
@@ -201,7 +201,7 @@ pub(super) struct DatabaseFlags {
     pub(super) entrance: Option<NamedEntrance>,
 }
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 #[group(conflicts_with = "context", args = [
     "nodes", "profile", "lost_and_found", "storage_class", "pull", "host_programs", "show", "mirrors", "insecure",
 ])]

@@ -36,6 +36,7 @@ mod values;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Instant;
 
 use ::runner::progress;
@@ -78,15 +79,15 @@ const MARKDOWN_FILE: &str = "table.md";
 const SCENARIO_FILE: &str = "all-events.yaml";
 
 /// A check whose flags are valid.
-struct Job<'a> {
-    args: &'a Check,
+struct Job {
+    args: Check,
     release: Stages,
     /// The stages before the upgrade.
     former: Option<Stages>,
     /// Whether these are the stages of the check of `--compare`.
     adopts_fix: bool,
     /// The namespace of `-n`.
-    namespace: Option<&'a str>,
+    namespace: Option<String>,
     /// The protocols among which the ports decide.
     protocols: Vec<Protocol>,
     accepted: BTreeSet<String>,
@@ -111,7 +112,7 @@ pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError>
     if globals.cluster.as_ref().is_some_and(|name| !name.is_empty()) && args.kubernetes.context.is_none() {
         print::note("note: check starts its own clusters, and ignores the cluster that you named");
     }
-    let job = Job::new(args, globals.namespace.as_deref()).map_err(with_code(Failure::Usage))?;
+    let job = Arc::new(Job::new(args, globals.namespace.as_deref()).map_err(with_code(Failure::Usage))?);
     if let Some(options) = &job.kubernetes {
         let reasons: Option<Vec<_>> = job.runs().iter().map(|event| options.lacks(event.ability()?)).collect();
         if let Some(reason) = reasons.and_then(|mut all| all.pop()) {
@@ -120,13 +121,14 @@ pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError>
     }
     let mut table = Table::new(job.release.name(), job.profile, job.dir.clone());
     table.context.clone_from(&args.kubernetes.context);
-    table.cluster_flags = args.kubernetes.words(args.privileged);
+    table.cluster_flags =
+        job.kubernetes.iter().map(|options| report::context_words(&options.context, &options.flags())).collect();
     // A process that is killed must not leave the results of an earlier one.
     let unfinished = CliError::refused("holdfast was killed before the check had a result");
     job.write_refusal(&unfinished).map_err(with_code(Failure::Usage))?;
     job.announce();
     let result = async {
-        let target = runner::run_events(&job, &mut table);
+        let target = runner::run_events(&job, &mut table).await;
         let target = target.or_else(|error| job.write_refusal(&error).and(Err(error)))?;
         let saved = job.save(&target, &table);
         let search_of = |saved: &PathBuf, for_ms| {
@@ -163,8 +165,8 @@ pub(crate) async fn run(args: &Check, globals: &Globals) -> Result<(), CliError>
     table.result()
 }
 
-impl<'a> Job<'a> {
-    fn new(args: &'a Check, namespace: Option<&'a str>) -> Result<Self, CliError> {
+impl Job {
+    fn new(args: &Check, namespace: Option<&str>) -> Result<Self, CliError> {
         let kubernetes = args.kubernetes.options(args.privileged);
         let new_namespace = kubernetes.as_ref().map(|_| format!("holdfast-{:06x}", fastrand::u32(..1 << 24)));
         let (release, former) =
@@ -205,12 +207,12 @@ impl<'a> Job<'a> {
             profile: args.cluster.profile.into(),
             dir: kept::create_dir(out, &format!("{}-check", release.name()))
                 .context("creating a directory for the results; --out names another")?,
-            args,
+            args: args.clone(),
             earlier,
             release,
             former,
             adopts_fix,
-            namespace,
+            namespace: namespace.map(str::to_owned),
         })
     }
 

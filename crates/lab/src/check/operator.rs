@@ -1,14 +1,15 @@
-//! Finds the operator that runs the pods with data, from its recorded requests, and explains an installation that it has not finished.
+//! Finds the operator that runs the pods with data, from its recorded requests or its rights, and explains an installation that it has not finished.
 
 use std::collections::BTreeSet;
 
 use console::error::CliError;
 use fault_hooks::ApiRequest;
+use runner::Cluster;
 use runner::installed::Installed;
 use runner::objects::{self, Job, Objects};
 use serde_json::Value;
 use timeline::facts::ContainerLog;
-use timeline::{Pod, Timeline};
+use timeline::{ObjectKind, Pod, Timeline};
 
 use super::discovery::Found;
 use super::pods::DataPods;
@@ -20,13 +21,12 @@ const WORKLOADS: [&str; 2] = ["statefulsets.apps", "deployments.apps"];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Operator {
-    /// `NAMESPACE/NAME`.
-    pub(super) account: String,
-    pub(super) workload: Workload,
+    /// `None` if the operator is no part of the release.
+    pub(super) workload: Option<Workload>,
     /// The topmost custom object that owns the pods with data.
     pub(super) object: Option<CustomObject>,
     /// A write that belongs to a failover, as `fault crash --after` takes it.
-    pub(super) failover_write: String,
+    pub(super) failover_write: Option<String>,
 }
 
 /// The Deployment or the set of the operator itself.
@@ -36,6 +36,8 @@ pub(super) struct Workload {
     /// `KIND/NAME`.
     pub(super) name: String,
     pub(super) labels: String,
+    /// The service account of its pods, as `NAMESPACE/NAME`.
+    pub(super) account: String,
     pub(super) replicas: u64,
 }
 
@@ -54,17 +56,19 @@ impl Operator {
         objects: &Objects,
         pods: &DataPods,
     ) -> Result<Option<Self>, CliError> {
-        let Some(mut operator) = Self::among(objects, pods, &installed.cluster().requests()?) else { return Ok(None) };
+        let cluster = installed.cluster();
+        let mut operator = match Self::among(objects, pods, &cluster.requests()?) {
+            Some(operator) => operator,
+            None => Self { workload: Workload::by_rights(cluster, objects, pods).await?, ..Self::default() },
+        };
         if let Some(owner) = objects.pod(&pods.namespace, &pods.names[0]).and_then(|pod| objects.top_owner(pod)) {
-            let (kind, replicas_pointer) = Box::pin(installed.cluster().custom_kind(owner)).await?;
-            let replicas =
-                replicas_pointer.and_then(|pointer| owner.spec.pointer(pointer.strip_prefix("/spec")?)?.as_u64());
+            let (kind, replicas) = Box::pin(cluster.custom_kind(owner)).await?;
             let namespace =
                 Some(owner.metadata.namespace.as_str()).filter(|own| !own.is_empty()).unwrap_or("default").to_owned();
             operator.object =
                 Some(CustomObject { namespace, name: format!("{kind}/{}", owner.metadata.name), replicas });
         }
-        Ok(Some(operator))
+        Ok(Some(operator).filter(|one| one.workload.is_some() || one.object.is_some()))
     }
 
     /// The lasting pod that has created the pods with data, or has written their workload. It has no data itself.
@@ -81,10 +85,7 @@ impl Operator {
                 one.account.split_once('/') == Some((pod.namespace(), &pod.service_account()))
                     && one.pod.as_ref().is_none_or(|caller| *caller == format!("{}/{}", pod.namespace(), pod.name()))
             };
-            let has_data =
-                |pod: &&Pod| pod.namespace() == pods.namespace && pods.names.iter().any(|own| own == pod.name());
-            let pod = objects.long_running_pods().filter(|pod| !has_data(pod)).find(has_account)?;
-            Some((one, objects.workload_of(pod)?))
+            Some((one, Workload::of_pod(objects, pods_without_data(objects, pods).find(has_account)?)?))
         })?;
         let updates = || {
             changes().filter(|one| one.account == request.account && ["patch", "update"].contains(&one.verb.as_str()))
@@ -94,28 +95,61 @@ impl Operator {
             .find(|one| is_of_data(one) && one.subresource.is_empty())
             .or_else(|| updates().find(|one| ["services", "endpoints"].contains(&one.resource.as_str())))
             .or_else(|| updates().find(|one| one.subresource == "status"));
-        let labels = &workload.spec.selector.match_labels;
         Some(Self {
-            account: request.account.clone(),
-            workload: Workload {
-                namespace: workload.metadata.namespace.clone(),
-                name: workload.reference(),
-                labels: Vec::from_iter(labels.iter().map(|(key, value)| format!("{key}={value}"))).join(","),
-                replicas: workload.desired_replicas(),
-            },
+            workload: Some(workload),
             object: None,
-            failover_write: match write {
+            failover_write: Some(match write {
                 Some(one) if one.subresource.is_empty() => format!("{} {}", one.verb, one.resource),
                 Some(one) => format!("{} {}", one.verb, one.object()),
                 None => "patch pods".to_owned(),
-            },
+            }),
         })
     }
 
     pub(super) fn describe(&self) -> Found {
         let object = self.object.as_ref().map(|object| format!(" for {}", object.name)).unwrap_or_default();
-        Found::new("operator", &self.workload.name, format!("it has created these pods{object}"))
+        let name = self.workload.as_ref().map_or("outside of the release", |workload| &workload.name);
+        Found::new("operator", name, format!("it has created these pods{object}"))
     }
+}
+
+impl Workload {
+    fn of_pod(objects: &Objects, pod: &Pod) -> Option<Self> {
+        let workload = objects.workload_of(pod)?;
+        let labels = workload.spec.selector.match_labels.iter().map(|(key, value)| format!("{key}={value}"));
+        Some(Self {
+            namespace: workload.metadata.namespace.clone(),
+            name: workload.reference(),
+            labels: Vec::from_iter(labels).join(","),
+            account: format!("{}/{}", pod.namespace(), pod.service_account()),
+            replicas: workload.desired_replicas(),
+        })
+    }
+
+    /// In a release with custom objects, the first workload that has no such owner, and that may create the pods with data or
+    /// their workload.
+    async fn by_rights(cluster: &dyn Cluster, objects: &Objects, pods: &DataPods) -> Result<Option<Self>, CliError> {
+        let Some(with_data) = objects.pod(&pods.namespace, &pods.names[0]).filter(|_| objects.has_operator()) else {
+            return Ok(None);
+        };
+        let kind = match objects.workload_of(with_data) {
+            Some(workload) if workload.is_stateful_set() => ObjectKind::StatefulSet,
+            Some(_) => ObjectKind::Deployment,
+            None => ObjectKind::Pod,
+        };
+        let unowned = pods_without_data(objects, pods).filter(|pod| objects.top_owner(pod).is_none());
+        for workload in unowned.filter_map(|pod| Self::of_pod(objects, pod)) {
+            if cluster.may_create(&workload.account, kind, &pods.namespace).await? {
+                return Ok(Some(workload));
+            }
+        }
+        Ok(None)
+    }
+}
+
+fn pods_without_data<'a>(objects: &'a Objects, pods: &'a DataPods) -> impl Iterator<Item = &'a Pod> {
+    let has_data = |pod: &&Pod| pod.namespace() == pods.namespace && pods.names.iter().any(|own| own == pod.name());
+    objects.long_running_pods().filter(move |pod| !has_data(pod))
 }
 
 /// A line for each custom object of an installation that has failed.
@@ -193,8 +227,8 @@ mod tests {
             let (names, workloads) = (vec!["db-0".to_owned()], [("sts/db".to_owned(), false)].into());
             let pods = DataPods { namespace: "default".into(), names, workloads, ..DataPods::default() };
             let found = Operator::among(&Objects::from_yaml(OBJECTS), &pods, &requests);
-            assert_eq!(found.as_ref().map(|one| one.failover_write.as_str()), expected, "{caller}: {text}");
-            assert!(found.is_none_or(|one| one.workload.name == "deployment/manager"));
+            assert_eq!(found.as_ref().and_then(|one| one.failover_write.as_deref()), expected, "{caller}: {text}");
+            assert!(found.is_none_or(|one| one.workload.unwrap().name == "deployment/manager"));
         }
     }
 

@@ -28,7 +28,7 @@ use super::schedule::{self, Installation, Schedule};
 use super::table::Table;
 use super::{Job, operator, progress};
 use crate::local::stage;
-use crate::pool::with_pool;
+use crate::pool::Pool;
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// The time between two lines about an episode that has not ended.
@@ -41,8 +41,8 @@ const INTERRUPTED: &str = "the check was interrupted";
 const MUST_PASS_QUIETLY: &str = "the installation must pass without a fault first";
 
 /// What all jobs share.
-struct Common<'a> {
-    job: &'a Job<'a>,
+struct Common {
+    job: Arc<Job>,
     schedule: Mutex<Schedule>,
     /// It is held while a run is written, because a worse run of another cluster may replace it.
     keeping: Mutex<()>,
@@ -56,7 +56,7 @@ struct Common<'a> {
 
 /// One installation, and the episodes on it.
 struct Installing<'a> {
-    common: &'a Common<'a>,
+    common: &'a Common,
     installation: Installation,
     /// The target of the first installation. `None` in that one.
     first: Option<Arc<Target>>,
@@ -71,12 +71,12 @@ struct Installing<'a> {
 }
 
 /// Fills the table. An error means that the first installation has failed, so there is no table.
-pub(super) fn run_events(job: &Job<'_>, table: &mut Table) -> Result<Target, CliError> {
+pub(super) async fn run_events(job: &Arc<Job>, table: &mut Table) -> Result<Target, CliError> {
     let mut schedule = Schedule::new(job.runs());
     schedule.stops_at_failure = job.args.only_failed && job.args.times.is_none();
     schedule.cases = Cases::new(job.accepted.clone());
-    let common = Common {
-        job,
+    let common = Arc::new(Common {
+        job: Arc::clone(job),
         schedule: Mutex::new(schedule),
         keeping: Mutex::default(),
         is_interrupted: AtomicBool::new(false),
@@ -84,13 +84,14 @@ pub(super) fn run_events(job: &Job<'_>, table: &mut Table) -> Result<Target, Cli
         // A user's cluster has one installation at a time.
         jobs: if job.kubernetes.is_some() { 1 } else { schedule::wanted_jobs(job.args.jobs) },
         available_kib: schedule::available_kib(),
-    };
-    with_pool(async |pool| {
-        (0..common.jobs).try_for_each(|number| {
-            let (common, signal) = (&common, console::terminal::wait_for_signal());
-            pool.spawn(async move || common.work(number, Box::pin(signal)).await)
-        })
-    })??;
+    });
+    let mut pool = Pool::new();
+    let started = (0..common.jobs).try_for_each(|number| {
+        let (common, signal) = (Arc::clone(&common), console::terminal::wait_for_signal());
+        pool.spawn(async move |_| common.work(number, Box::pin(signal)).await)
+    });
+    pool.join().await.and(started)?;
+    let common = Arc::into_inner(common).expect("invariant: all jobs have ended");
     table.is_interrupted = common.is_interrupted.into_inner();
     let mut schedule = common.schedule.into_inner().unwrap_or_else(PoisonError::into_inner);
     let error = schedule.error.take().unwrap_or_else(|| CliError::refused(INTERRUPTED));
@@ -107,7 +108,7 @@ pub(super) fn run_events(job: &Job<'_>, table: &mut Table) -> Result<Target, Cli
     Ok(Target::clone(&target))
 }
 
-impl Common<'_> {
+impl Common {
     fn schedule(&self) -> MutexGuard<'_, Schedule> {
         self.schedule.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -215,7 +216,7 @@ impl Common<'_> {
         if dir.exists() {
             std::fs::remove_dir_all(&dir).with_context(|| format!("removing {}", dir.display()))?;
         }
-        keep(self.job, &event.to_string(), run).map(drop)
+        keep(&self.job, &event.to_string(), run).map(drop)
     }
 
     /// How many jobs the machine allows beside the first installation.
@@ -235,7 +236,7 @@ impl Common<'_> {
 impl Installing<'_> {
     /// Runs events on one installation. After an error, another one is pointless.
     async fn run(mut self, stop: impl Future<Output = u8>) -> Result<(), CliError> {
-        let (common, job, first) = (self.common, self.common.job, self.first.clone());
+        let (common, job, first) = (self.common, &*self.common.job, self.first.clone());
         let former = job.former.as_ref().filter(|_| self.installation == Installation::Former);
         let release = former.unwrap_or(&job.release);
         let purpose = match (former, &first) {
@@ -471,7 +472,7 @@ pub(super) async fn episode(
 }
 
 /// Writes the scenario of a run, and keeps the run with its report in the directory `name`.
-fn keep(job: &Job<'_>, name: &str, run: &Timeline) -> Result<Outcome, CliError> {
+fn keep(job: &Job, name: &str, run: &Timeline) -> Result<Outcome, CliError> {
     let mut outcome = Outcome::from_kept(run)?.with_config(run, job.args.config);
     outcome.table_page = (!run.never_began).then(|| format!("../{}", report::PAGE_FILE));
     let dir = job.dir.join(name);
@@ -482,7 +483,7 @@ fn keep(job: &Job<'_>, name: &str, run: &Timeline) -> Result<Outcome, CliError> 
 }
 
 /// Keeps an installation that has failed. The error gets the output of Helm, and loses the name of the scenario.
-fn explain(job: &Job<'_>, run: &Timeline, mut error: CliError) -> Result<CliError, CliError> {
+fn explain(job: &Job, run: &Timeline, mut error: CliError) -> Result<CliError, CliError> {
     static FAILED: AtomicUsize = AtomicUsize::new(0);
     let name = format!("installation-{}", FAILED.fetch_add(1, Ordering::Relaxed) + 1);
     let outcome = keep(job, &name, run)?;

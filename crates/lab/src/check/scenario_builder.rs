@@ -63,14 +63,14 @@ pub(super) fn next_password_step(next: &Target) -> Option<PlannedStep> {
     password_step(next, NEXT_SECRET)
 }
 
-pub(super) fn upgrade_step(job: &Job<'_>) -> PlannedStep {
+pub(super) fn upgrade_step(job: &Job) -> PlannedStep {
     let mut step = optional(job.release.upgrade(&job.dir, job.args.timeout_ms));
     step.name = Some(Event::UPGRADE.to_string().into());
     step
 }
 
 /// The scenario that only installs a release.
-pub(super) fn of_installation(job: &Job<'_>, release: &Stages) -> Source {
+pub(super) fn of_installation(job: &Job, release: &Stages) -> Source {
     let path = job.dir.join("installation.yaml");
     source(&path, &installation(job, release, dir_of(&path), &[]))
 }
@@ -80,7 +80,7 @@ fn source(path: &Path, fields: &Fields) -> Source {
 }
 
 /// `later` are the steps of `setup` after the installation.
-fn installation(job: &Job<'_>, release: &Stages, dir: &Path, later: &[PlannedStep]) -> Fields {
+fn installation(job: &Job, release: &Stages, dir: &Path, later: &[PlannedStep]) -> Fields {
     let flags = &job.args.cluster;
     let registries = flags.registries.options();
     let mut cluster = json!({"servers": 1, "nodes": flags.nodes, "pull": flags.pull, "profile": job.profile.name()});
@@ -118,7 +118,7 @@ fn installation(job: &Job<'_>, release: &Stages, dir: &Path, later: &[PlannedSte
 }
 
 pub(super) struct ScenarioBuilder<'a> {
-    pub(super) job: &'a Job<'a>,
+    pub(super) job: &'a Job,
     pub(super) release: &'a Stages,
     pub(super) target: &'a Target,
     /// The target after the upgrade, for the release before it.

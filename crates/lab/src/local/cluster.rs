@@ -170,13 +170,15 @@ impl Cluster for LocalCluster {
     fn custom_kind<'a>(
         &'a self,
         object: &'a CustomObject,
-    ) -> LocalBoxFuture<'a, Result<(String, Option<String>), CliError>> {
+    ) -> LocalBoxFuture<'a, Result<(String, Option<u64>), CliError>> {
         Box::pin(async move {
             let client = &self.client;
             let is_its_own = |one: &ApiResource| object.api_version == one.api_version() && object.kind == one.kind();
             let resource =
                 ApiResource::all(client).await?.into_iter().find(is_its_own).context("its kind is not served")?;
-            Ok((resource.qualified_name(), replicas_pointer(client, &resource).await?))
+            let pointer = replicas_pointer(client, &resource).await?;
+            let replicas = pointer.and_then(|pointer| object.spec.pointer(pointer.strip_prefix("/spec")?)?.as_u64());
+            Ok((resource.qualified_name(), replicas))
         })
     }
 

@@ -87,6 +87,7 @@ pub(super) fn gather(
         version: env!("CARGO_PKG_VERSION").to_owned(),
         machine: report::machine(),
         context: None,
+        context_flags: Vec::new(),
     };
     let run = Timeline { source: source.clone(), inputs, ..Timeline::default() };
     output::learn_run(&RunSecrets::gather(&run, scenario, &[]));

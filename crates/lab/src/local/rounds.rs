@@ -118,9 +118,11 @@ fn check_without_own_cluster(source: &Source, scenario: &Scenario, options: &Opt
         return Err(CliError::in_file(&source.path, reason));
     }
     if options.results.keep_volumes.is_some_and(|when| when != KeepVolumes::Never) {
-        return Err(CliError::usage(
-            "--keep-volumes is for a run with its own cluster: this cluster keeps its volumes",
-        ));
+        let reason = match options.kubernetes {
+            Some(_) => "with --context, the volumes are removed with the release",
+            None => "this cluster keeps its volumes",
+        };
+        return Err(CliError::usage(format!("--keep-volumes is for a run with its own cluster: {reason}")));
     }
     if options.privileged.allow_privileged && options.kubernetes.is_none() {
         print::note("warning: --allow-privileged has no effect on a cluster that is already running");

@@ -10,7 +10,7 @@ use runner::Stage;
 use runner::observations::Observation;
 use scenario::planned::PlannedStep;
 use timeline::Timeline;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot};
 use verdict::Conclusion;
 
 use super::candidates::Event;
@@ -24,6 +24,7 @@ use super::targets::Targets;
 use super::trial::Trial;
 use crate::local::disks::OperationCounts;
 use crate::local::stage;
+use crate::pool::Stop;
 
 /// How long the load runs without faults in a new cluster.
 const QUIET_MS: u64 = 3_000;
@@ -52,8 +53,6 @@ pub(super) enum Message {
     Next(oneshot::Sender<Order>),
     /// An episode has passed.
     Passed(Box<EpisodeResult>),
-    /// The cluster is removed.
-    Ended(Result<Ending, CliError>),
 }
 
 pub(super) struct EpisodeResult {
@@ -79,15 +78,15 @@ pub(super) struct Cluster {
     pub(super) allows_privileged: bool,
     pub(super) learns_operations: bool,
     pub(super) messages: mpsc::Sender<Message>,
-    /// The cluster is removed at once when its sender is dropped.
-    pub(super) lifeline: watch::Receiver<()>,
 }
 
 impl Cluster {
     /// Returns when the cluster is removed.
-    pub(super) async fn run(self) {
-        let mut lifeline = self.lifeline.clone();
-        let stop = async move { lifeline.changed().await.map_or(1, |()| 0) };
+    pub(super) async fn run(self, stop: Stop) -> Result<Ending, CliError> {
+        let stop = async {
+            stop.requested().await;
+            1
+        };
         let mut ending = Ending::Plain;
         let execute = async |stage: &mut Stage<'_>| Box::pin(self.execute(stage)).await.map(|last| ending = last);
         let source = self.draft.source_for(&self.plan(Vec::new()));
@@ -107,11 +106,10 @@ impl Cluster {
             Ending::Unfit(trial) => trial.run.facts.container_logs = closed.container_logs,
             Ending::Failed(result, _) => result.trial.run.facts.container_logs = closed.container_logs,
         }
-        let ending = match closed.not_started {
+        match closed.not_started {
             Some(run) => self.judge(self.plan(Vec::new()), run).map(|trial| Ending::Unfit(Box::new(trial))),
             None => closed.outcome.map(|()| ending),
-        };
-        self.send(Message::Ended(ending)).await;
+        }
     }
 
     fn plan(&self, steps: Vec<PlannedStep>) -> Plan {

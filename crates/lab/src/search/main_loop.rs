@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use console::error::CliError;
 use console::print;
+use futures_util::future::Either;
 use local_cluster::shell_word;
 use report::PAGE_FILE;
 use scenario::rate::Rate;
 use scenario::writing;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use verdict::evidence::FaultEvidence;
 use verdict::{Case, Cases, Status, notes};
 
@@ -25,7 +26,7 @@ use super::tally::{self, Tally};
 use super::targets::Targets;
 use super::trial::Trial;
 use super::{Search, Shrinking, UNDECIDED_KEPT, replay};
-use crate::pool::{Pool, with_pool};
+use crate::pool::Pool;
 
 /// The search ends when so many clusters in a row have not passed without faults.
 const UNFIT_MAX: usize = 3;
@@ -64,7 +65,11 @@ pub(super) async fn run(
     let cases = &mut results.cases;
     let mut main_loop =
         MainLoop { args, runner, cases, targets: Arc::new(targets), seed, progress: None, unfit_in_a_row: 0 };
-    let found = with_pool(async |pool| main_loop.find(pool).await)?;
+    let mut clusters = Pool::new();
+    let found = Box::pin(main_loop.find(&mut clusters)).await;
+    clusters.stop(None);
+    // The search is decided, so the endings of the other clusters do not matter.
+    clusters.join().await?;
     let progress = main_loop.progress;
     results.progress = format!("{} runs with faults were judged", results.cases.count_good());
     match (found, progress) {
@@ -91,9 +96,8 @@ fn interrupted() -> CliError {
 }
 
 impl MainLoop<'_> {
-    /// Returns a finding. Its return stops all clusters in the pool.
-    async fn find(&mut self, pool: &mut Pool<'_, '_>) -> Result<Option<Confirmed>, CliError> {
-        let (_alive, lifeline) = watch::channel(());
+    /// Returns a finding. Other clusters may still run then.
+    async fn find(&mut self, clusters: &mut Pool<Result<Ending, CliError>>) -> Result<Option<Confirmed>, CliError> {
         let (messages, mut inbox) = mpsc::channel(1);
         let allows_privileged = self.runner.allows_privileged;
         let cluster = Cluster {
@@ -102,26 +106,31 @@ impl MainLoop<'_> {
             allows_privileged,
             learns_operations: false,
             messages,
-            lifeline,
         };
-        let mut running = 0;
         loop {
-            while running < if self.progress.is_some() { self.runner.jobs } else { 1 } && self.runner.can_start() {
+            while clusters.len() < if self.progress.is_some() { self.runner.jobs } else { 1 } && self.runner.can_start()
+            {
                 let learns_operations = self.progress.is_none() && self.args.choice.may_aim_at_files();
                 let cluster = Cluster { learns_operations, ..cluster.clone() };
-                pool.spawn(async move || cluster.run().await)?;
-                running += 1;
-            }
-            if running == 0 {
-                return Ok(None);
+                clusters.spawn(async move |stop| cluster.run(stop).await)?;
             }
             let next = async {
                 tokio::select! {
-                    message = inbox.recv() => message,
-                    () = pool.panicked() => None,
+                    // The last messages of a cluster come before its ending.
+                    biased;
+                    Some(message) = inbox.recv() => Either::Left(message),
+                    ending = clusters.next() => Either::Right(ending),
                 }
             };
-            match self.runner.unless_interrupted(next).await.flatten().ok_or_else(interrupted)? {
+            let message = match self.runner.unless_interrupted(next).await.ok_or_else(interrupted)? {
+                Either::Left(message) => message,
+                Either::Right(None) => return Ok(None),
+                Either::Right(Some(ending)) => match self.on_end(ending??).await? {
+                    None => continue,
+                    found => return Ok(found),
+                },
+            };
+            match message {
                 Message::Quiet { mut trial, began_ms, holders, observations, operations, reply } => {
                     self.unfit_in_a_row = 0;
                     if self.progress.is_none() {
@@ -144,12 +153,6 @@ impl MainLoop<'_> {
                 Message::Passed(mut result) => {
                     let case = self.count(&mut result);
                     self.cases.add(case);
-                }
-                Message::Ended(ending) => {
-                    running -= 1;
-                    if let Some(found) = self.on_end(ending?).await? {
-                        return Ok(Some(found));
-                    }
                 }
             }
         }

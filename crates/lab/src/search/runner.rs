@@ -6,7 +6,6 @@ use std::fs::{self, File};
 use std::io::IsTerminal as _;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -15,17 +14,17 @@ use console::error::CliError;
 use console::{duration, print};
 use futures_util::future::LocalBoxFuture;
 use report::{Outcome, PAGE_FILE};
-use rustix::process::{Pid, Signal, kill_process};
 use scenario::planned::PlannedStep;
 use scenario::yaml::Fields;
 use timeline::kept;
-use tokio::process::{Child, Command};
 use tokio::time::Instant;
 
 use super::Shrinking;
 use super::draft::Draft;
 use super::trial::{OUTPUT_FILE, Trial};
 use crate::local::own_cluster::LeftBehind;
+use crate::pool::Pool;
+use crate::run_process::{self, End};
 
 const LEFT_BEHIND_FILE: &str = "left-behind.json";
 const STOP_TIMEOUT: Duration = Duration::from_secs(6);
@@ -46,11 +45,11 @@ impl Plan {
     }
 }
 
-struct Running {
+struct Ended {
     number: usize,
     plan: Plan,
     dir: PathBuf,
-    child: Child,
+    end: std::io::Result<End>,
 }
 
 pub(super) struct Runner {
@@ -59,14 +58,13 @@ pub(super) struct Runner {
     pub(super) best: String,
     pub(super) keeps_volumes: bool,
     pub(super) is_interrupted: bool,
-    program: PathBuf,
     pub(super) allows_privileged: bool,
     out: Option<PathBuf>,
     /// Has the runs that are not kept. It lies beside the kept ones, so that a run can be moved there.
     scratch: PathBuf,
     pub(super) jobs: usize,
     started: usize,
-    running: Vec<Running>,
+    running: Pool<Ended>,
     phase: String,
     until: Option<Instant>,
     signal: LocalBoxFuture<'static, u8>,
@@ -87,13 +85,12 @@ impl Runner {
             is_interrupted: false,
             allows_privileged: privileged.consent()?,
             signal: Box::pin(console::terminal::wait_for_signal()),
-            program: std::env::current_exe().context("finding this program")?,
             out: out.map(Path::to_owned),
             scratch: kept::create_dir(out, ".trials")
                 .context("creating a directory for the runs; --out names another")?,
             jobs: flags.jobs.map_or(1, usize::from),
             started: 0,
-            running: Vec::new(),
+            running: Pool::new(),
             phase: String::new(),
             until: None,
         })
@@ -151,18 +148,17 @@ impl Runner {
             fs::DirBuilder::new().mode(0o700).create(&dir)?;
             let text_file = dir.join("scenario.yaml");
             fs::write(&text_file, &source.text)?;
-            let mut command = Command::new(&self.program);
-            command.args(["experiment", "run", "--keep-volumes", if self.keeps_volumes { "failed" } else { "never" }]);
+            let mut command = run_process::command()?;
+            command.args(["--keep-volumes", if self.keeps_volumes { "failed" } else { "never" }]);
             command.args(self.allows_privileged.then_some("--allow-privileged"));
             command.arg("--left-behind").arg(dir.join(LEFT_BEHIND_FILE));
             command.arg("--out").arg(&dir).arg("--named").arg(&source.path).arg(text_file);
-            command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(dir.join(OUTPUT_FILE))?);
-            // Ctrl-C must reach only this process, or the end of a run would be taken for its result.
-            command.process_group(0).spawn()
+            command.stderr(File::create(dir.join(OUTPUT_FILE))?).spawn()
         };
         let child = spawn().with_context(|| format!("starting a run in {}", dir.display()))?;
-        self.running.push(Running { number: self.started, plan, dir, child });
-        Ok(self.started)
+        let number = self.started;
+        self.running.spawn(async move |stop| Ended { number, plan, dir, end: run_process::wait(child, stop).await })?;
+        Ok(number)
     }
 
     /// Waits for the next run that ends, and prints its line. `None` if none runs, or after a signal.
@@ -183,24 +179,25 @@ impl Runner {
     pub(super) async fn next_silently(&mut self) -> Result<Option<Trial>, CliError> {
         let ended = self.wait().await;
         show_status("");
-        let Some((Running { number, plan, dir, .. }, status)) = ended.context("waiting for a run")? else {
-            return Ok(None);
+        let Some(Ended { number, plan, dir, end }) = ended.transpose()? else { return Ok(None) };
+        let End::Exited(status) = end.context("waiting for a run")? else {
+            unreachable!("stopping a run takes its result")
         };
         warn_of_cluster(&dir)?;
         Trial::read(number, plan, dir, status, &self.draft.original).map(Some)
     }
 
-    async fn wait(&mut self) -> std::io::Result<Option<(Running, ExitStatus)>> {
-        while !self.is_interrupted && !self.running.is_empty() {
-            for index in 0..self.running.len() {
-                if let Some(status) = self.running[index].child.try_wait()? {
-                    return Ok(Some((self.running.remove(index), status)));
-                }
-            }
+    async fn wait(&mut self) -> Option<anyhow::Result<Ended>> {
+        while !self.is_interrupted {
             show_status(&format!("{}; {} running; so far: {}", self.progress(), self.running.len(), self.best));
-            self.is_interrupted = tokio::time::timeout(LOOK_EVERY, &mut self.signal).await.is_ok();
+            tokio::select! {
+                biased;
+                _ = &mut self.signal => self.is_interrupted = true,
+                ended = self.running.next() => return ended,
+                () = tokio::time::sleep(LOOK_EVERY) => {}
+            }
         }
-        Ok(None)
+        None
     }
 
     fn progress(&self) -> String {
@@ -209,33 +206,24 @@ impl Runner {
         format!("{}, {} left", self.phase, duration::format_ms(left_ms))
     }
 
-    /// Asks the present runs to end, and kills those that take too long. The guard of a killed run removes its cluster.
+    /// Ends the present runs without a result, and kills those that take too long.
     pub(super) async fn stop(&mut self) -> anyhow::Result<()> {
-        self.terminate()?;
-        let deadline = Instant::now() + STOP_TIMEOUT;
-        for run in &mut self.running {
-            if tokio::time::timeout_at(deadline, run.child.wait()).await.is_err() {
-                run.child.kill().await.context("killing a run")?;
-                print::note(format!("note: the cluster of run {} is being removed in the background", run.number));
-            }
-        }
-        Ok(())
-    }
-
-    fn terminate(&self) -> anyhow::Result<()> {
-        for pid in self.running.iter().filter_map(|run| Pid::from_raw(run.child.id()?.cast_signed())) {
-            kill_process(pid, Signal::TERM).context("ending a run")?;
-        }
-        Ok(())
+        self.end_runs(Some(STOP_TIMEOUT)).await
     }
 
     /// Ends the present runs without a result. Each removes its cluster.
     pub(super) async fn cancel(&mut self) -> anyhow::Result<()> {
-        self.terminate()?;
-        while let Some(mut run) = self.running.pop() {
-            run.child.wait().await.context("waiting for a run")?;
-            warn_of_cluster(&run.dir)?;
-            fs::remove_dir_all(&run.dir).with_context(|| format!("removing {}", run.dir.display()))?;
+        self.end_runs(None).await
+    }
+
+    async fn end_runs(&mut self, grace: Option<Duration>) -> anyhow::Result<()> {
+        self.running.stop(grace);
+        for Ended { number, dir, end, .. } in self.running.join().await? {
+            if matches!(end.context("ending a run")?, End::Killed) {
+                print::note(format!("note: the cluster of run {number} is being removed in the background"));
+            }
+            warn_of_cluster(&dir)?;
+            fs::remove_dir_all(&dir).with_context(|| format!("removing {}", dir.display()))?;
         }
         Ok(())
     }

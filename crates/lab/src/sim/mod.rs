@@ -156,9 +156,8 @@ pub(crate) async fn run_scenario(args: &Simulate) -> Result<(), CliError> {
         return Err(CliError::usage("--trace, --shrink, --save and --minutes do not work in a sweep")
             .hint("choose one combination with --with"));
     }
-    let load =
-        |one: &source::Source| Script::load(one.clone()).map(Arc::new).map_err(|error| sweep::with_values(one, error));
-    let scripts = plan.sweep.combinations.iter().map(load).collect::<Result<Vec<_>, _>>()?;
+    let load = |one: &source::Source| Script::load(one.clone()).map_err(|error| sweep::with_values(one, error));
+    let scripts = plan.sweep.combinations.iter().map(load).collect::<Result<Arc<[_]>, _>>()?;
     let own = scripts[0].seeds();
     let own_count = if runs.seed.is_some() { 1 } else { (own.end() - own.start()).saturating_add(1) };
     let settings = sweep::Settings {
@@ -168,10 +167,8 @@ pub(crate) async fn run_scenario(args: &Simulate) -> Result<(), CliError> {
         jobs: runs.jobs(),
         out,
     };
-    let simulate = async |job: sweep::Job<'_>| {
-        let (script, seed) = (Arc::clone(&scripts[job.combination]), job.seed);
-        let measuring = tokio::task::spawn_blocking(move || script.play(seed).measure());
-        let (conclusion, measures, note) = measuring.await.map_err(anyhow::Error::from)?;
+    let simulate = async move |job: sweep::Job, _| {
+        let (conclusion, measures, note) = scripts[job.combination].play(job.seed).measure();
         Ok(Some(RunResult { verdict: conclusion.into(), measures, note, ..RunResult::default() }))
     };
     sweep::run(&plan, &settings, simulate).await

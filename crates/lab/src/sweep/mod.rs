@@ -3,7 +3,6 @@
 mod load;
 pub(crate) mod real;
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io::IsTerminal as _;
@@ -14,13 +13,14 @@ use anyhow::Context as _;
 use clap::Args;
 use console::error::CliError;
 use console::{print, shell_word, terminal};
-use futures_util::{StreamExt as _, stream};
 use report::PAGE_FILE;
 use report::sweep::{CSV_FILE, Results, Run, RunResult, Verdict};
 use scenario::Scenario;
 use scenario::sweep::{Sweep, SweepFlags};
 use timeline::source::Source;
 use tokio::time::Instant;
+
+use crate::pool::{Pool, Stop};
 
 /// A sweep with more runs is rejected.
 const RUNS_MAX: u64 = 100_000;
@@ -51,13 +51,13 @@ pub(crate) struct Settings<'a> {
 }
 
 /// One run that is to be executed.
-#[derive(Clone, Copy)]
-pub(crate) struct Job<'a> {
+#[derive(Clone)]
+pub(crate) struct Job {
     pub(crate) number: u64,
     pub(crate) combination: usize,
     pub(crate) seed: u64,
     /// The directory of the whole sweep.
-    pub(crate) dir: &'a Path,
+    pub(crate) dir: PathBuf,
 }
 
 impl Flags {
@@ -85,53 +85,58 @@ pub(crate) fn with_values(combination: &Source, error: CliError) -> CliError {
     CliError { message: format!("{} (for{})", error.message, combination.flags()), ..error }
 }
 
-/// Executes the missing runs, and prints the table. `execute` returns `None` for a run that a signal has interrupted.
+/// Executes the missing runs, and prints the table. `execute` returns `None` for a run that was stopped.
 pub(crate) async fn run(
     plan: &Plan<'_>,
     settings: &Settings<'_>,
-    execute: impl AsyncFn(Job<'_>) -> Result<Option<RunResult>, CliError>,
+    execute: impl AsyncFnOnce(Job, Stop) -> Result<Option<RunResult>, CliError> + Clone + Send + 'static,
 ) -> Result<(), CliError> {
     let (dir, mut results) = open(plan, settings)?;
     let done: BTreeSet<u64> = results.runs.iter().map(|run| run.number).collect();
-    let (first_seed, repeats, is_stopping) = (results.first_seed, settings.repeats, Cell::new(false));
+    let (first_seed, repeats) = (results.first_seed, settings.repeats);
     let job = |number: u64| Job {
         number,
         combination: ((number - 1) / repeats) as usize,
         seed: first_seed.wrapping_add((number - 1) % repeats),
-        dir: &dir,
+        dir: dir.clone(),
     };
-    let missing = (1..=results.planned_runs).filter(|number| !done.contains(number)).take_while(|_| !is_stopping.get());
-    let mut ends =
-        stream::iter(missing.map(job)).map(async |job| (job, execute(job).await)).buffer_unordered(settings.jobs);
+    let mut missing = (1..=results.planned_runs).filter(|number| !done.contains(number)).map(job);
+    let (mut pool, mut is_interrupted) = (Pool::new(), false);
     let mut signal = std::pin::pin!(terminal::wait_for_signal());
     let (mut failure, mut saved) = (None, Instant::now());
     let count = results.planned_runs - done.len() as u64;
     let noun = if count == 1 { "run" } else { "runs" };
     print::note(format!("{count} {noun}, {} at a time; the results go to {}", settings.jobs, dir.display()));
     loop {
-        let (job, result) = tokio::select! {
-            _ = &mut signal, if !is_stopping.get() => {
-                is_stopping.set(true);
+        while pool.len() < settings.jobs
+            && !is_interrupted
+            && failure.is_none()
+            && let Some(job) = missing.next()
+        {
+            let execute = execute.clone();
+            let started = pool.spawn(async move |stop| (job.clone(), execute(job, stop).await));
+            failure = started.err().map(CliError::from);
+        }
+        let end = tokio::select! {
+            _ = &mut signal, if !is_interrupted => {
+                is_interrupted = true;
+                pool.stop(None);
                 continue;
             }
-            end = ends.next() => match end {
-                Some(end) => end,
-                None => break,
-            },
+            end = pool.next() => end,
         };
-        match result {
-            Ok(Some(result)) => add(&mut results, plan, job, result),
-            Ok(None) => {}
-            Err(error) => {
-                failure.get_or_insert(error);
-                is_stopping.set(true);
+        let Some(end) = end else { break };
+        let recorded = end.map_err(CliError::from).and_then(|(job, result)| {
+            let Some(result) = result? else { return Ok(()) };
+            add(&mut results, plan, &job, result);
+            if !settings.is_simulated || saved.elapsed() >= SAVE_EVERY {
+                results.write(&dir)?;
+                saved = Instant::now();
+                show_progress(&results, job.number);
             }
-        }
-        if !settings.is_simulated || saved.elapsed() >= SAVE_EVERY {
-            results.write(&dir)?;
-            saved = Instant::now();
-            show_progress(&results, job.number);
-        }
+            Ok(())
+        });
+        failure = failure.or(recorded.err());
     }
     if std::io::stderr().is_terminal() {
         print::status_line("");
@@ -179,7 +184,7 @@ fn open(plan: &Plan<'_>, settings: &Settings<'_>) -> Result<(PathBuf, Results), 
     Ok((dir, results))
 }
 
-fn add(results: &mut Results, plan: &Plan<'_>, Job { number, combination, seed, .. }: Job<'_>, result: RunResult) {
+fn add(results: &mut Results, plan: &Plan<'_>, &Job { number, combination, seed, .. }: &Job, result: RunResult) {
     let source = &plan.sweep.combinations[combination];
     let verb = if results.simulated { "simulate" } else { "run" };
     let command = format!("holdfast experiment {verb} {}{} --seed {seed}", shell_word(&source.path), source.flags());

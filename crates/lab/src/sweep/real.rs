@@ -3,24 +3,25 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
-use std::process::{Output, Stdio};
+use std::process::Stdio;
+use std::sync::Arc;
 
 use anyhow::Context as _;
 use cli::commands::fault::draw_seed;
 use console::error::CliError;
-use console::terminal;
 use report::sweep::{RunResult, Verdict};
 use report::{PAGE_FILE, RESULT_FILE};
-use rustix::process::{Pid, Signal, kill_process};
 use scenario::Scenario;
 use scenario::confinement::announce_rights;
 use serde::Deserialize;
 use timeline::source::Source;
-use tokio::process::Command;
+use tokio::io::AsyncReadExt as _;
 use verdict::Measures;
 
 use super::{Job, Plan, Settings, load, with_values};
 use crate::local::needs;
+use crate::pool::Stop;
+use crate::run_process::{self, End};
 
 /// The flags of `experiment run` that a sweep follows.
 pub(crate) struct Options<'a> {
@@ -59,28 +60,32 @@ pub(crate) async fn run(plan: &Plan<'_>, options: &Options<'_>) -> Result<(), Cl
         jobs: options.jobs.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from)),
         out: options.out,
     };
-    let execute = async |job: Job<'_>| Ok(execute(&combinations[job.combination], job, &options.passed_on).await?);
+    let (sources, flags) = (Arc::<[Source]>::from(combinations.as_slice()), options.passed_on.clone());
+    let execute = async move |job: Job, stop| Ok(execute(&sources[job.combination], &job, &flags, stop).await?);
     super::run(plan, &settings, execute).await
 }
 
-async fn execute(source: &Source, job: Job<'_>, flags: &[String]) -> anyhow::Result<Option<RunResult>> {
+async fn execute(source: &Source, job: &Job, flags: &[String], stop: Stop) -> anyhow::Result<Option<RunResult>> {
     let parent = format!("runs/{}", job.number);
     // An interrupted attempt may have left this directory.
     container_runtime::files::remove_tree(&job.dir.join(&parent))?;
-    let mut command = Command::new(std::env::current_exe().context("finding this program")?);
-    command.args(["experiment", "run", "--times=1"]).arg(format!("--seed={}", job.seed)).args(flags);
+    let mut command = run_process::command().context("finding this program")?;
+    command.arg("--times=1").arg(format!("--seed={}", job.seed)).args(flags);
     command.args(source.with.iter().map(|(name, value)| format!("--with={name}={value}")));
     command.arg(format!("--table-page=../../../{PAGE_FILE}"));
     command.arg("--out").arg(job.dir.join(&parent)).arg("--").arg(&source.path);
-    let (output, overloaded) = load::watching(output_unless_interrupted(&mut command)).await?;
-    let Some(output) = output.context("starting a run")? else { return Ok(None) };
-    let errors = String::from_utf8_lossy(&output.stderr);
+    let mut child = command.stderr(Stdio::piped()).spawn().context("starting a run")?;
+    let (mut pipe, mut errors) = (child.stderr.take().expect("invariant: it is piped"), Vec::new());
+    let running = async { tokio::join!(run_process::wait(child, stop), pipe.read_to_end(&mut errors)) };
+    let ((end, read), overloaded) = load::watching(running).await?;
+    let End::Exited(status) = read.and(end).context("waiting for a run")? else { return Ok(None) };
+    let errors = String::from_utf8_lossy(&errors);
     let error = errors.lines().rev().find_map(|line| line.strip_prefix("error: ")).map(str::to_owned);
     let kept = format!("{parent}/{}-1", source.name());
     let path = job.dir.join(&kept).join(RESULT_FILE);
     let Summary { conclusion, headline, measures } = match std::fs::read(&path) {
         Err(missing) if missing.kind() == io::ErrorKind::NotFound => {
-            let note = error.unwrap_or_else(|| format!("the run has ended without a result ({})", output.status));
+            let note = error.unwrap_or_else(|| format!("the run has ended without a result ({status})"));
             return Ok(Some(RunResult { note: Some(note), ..RunResult::default() }));
         }
         bytes => serde_json::from_slice(&bytes?).with_context(|| format!("reading {}", path.display()))?,
@@ -91,18 +96,4 @@ async fn execute(source: &Source, job: Job<'_>, flags: &[String]) -> anyhow::Res
         Verdict::Undecided | Verdict::NotTried => error.or(Some(headline)),
     };
     Ok(Some(RunResult { verdict: conclusion, measures, overloaded, note, report: Some(format!("{kept}/{PAGE_FILE}")) }))
-}
-
-/// Runs a command. After a signal to this process, it stops the command, waits until that has cleaned up, and returns `None`.
-async fn output_unless_interrupted(command: &mut Command) -> io::Result<Option<Output>> {
-    let signal = terminal::wait_for_signal();
-    // Ctrl-C must reach only this process, or the end of a run would be taken for its result.
-    let child = command.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
-    let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed())).expect("invariant: it was not waited for");
-    let mut output = std::pin::pin!(child.wait_with_output());
-    tokio::select! {
-        output = &mut output => return output.map(Some),
-        _ = signal => kill_process(pid, Signal::TERM)?,
-    }
-    output.await.map(|_| None)
 }

@@ -278,7 +278,7 @@ impl Event {
         title: "crash while the operator is down",
         ability: Some(Ability::PodFaults),
         is_thorough: true,
-        requirements: &[needs::OPERATOR],
+        requirements: &[needs::OPERATOR, needs::OPERATOR_IN_RELEASE],
         hits_operator: true,
         script: |script| Box::pin(script.crash_without_operator()),
         ..USUAL
@@ -288,7 +288,13 @@ impl Event {
         name: "operator-crash",
         title: "operator's crash in a failover",
         is_thorough: true,
-        requirements: &[needs::OPERATOR, needs::SEVERAL_PODS, needs::ROLES, needs::SOME_REPLICA],
+        requirements: &[
+            needs::OPERATOR,
+            needs::OPERATOR_IN_RELEASE,
+            needs::SEVERAL_PODS,
+            needs::ROLES,
+            needs::SOME_REPLICA,
+        ],
         length: Length::Long,
         hits_operator: true,
         reason_for_miss: Some("the operator took no part in the failover"),

@@ -83,8 +83,8 @@ impl Script<'_, '_> {
 
     /// The primary crashes while the operator has no pod.
     pub(super) async fn crash_without_operator(&mut self) -> Result<(), CliError> {
-        let operator = self.target.operator.as_ref().expect("invariant: the event requires an operator");
-        let Workload { namespace, name, labels, replicas } = &operator.workload;
+        let workload = self.target.operator.as_ref().and_then(|operator| operator.workload.as_ref());
+        let Workload { namespace, name, labels, replicas, .. } = workload.expect("invariant: the event requires it");
         let scaling = |replicas: u64| command_in(namespace, &format!("scale {name} --replicas={replicas}"));
         self.require(scaling(0)).await?;
         let (began_ms, limit_ms) = (now_ms(), self.target.pods.grace_ms_of_all + REMOVAL_MS);
@@ -133,10 +133,12 @@ impl Script<'_, '_> {
 
     /// The primary goes, and the operator is killed at its first write about that.
     pub(super) async fn crash_operator_in_failover(&mut self) -> Result<(), CliError> {
-        let operator = self.target.operator.as_ref().expect("invariant: the event requires an operator");
+        let Some(Operator { workload: Some(workload), failover_write: Some(write), .. }) = &self.target.operator else {
+            unreachable!("only a local check tries this, and it finds an operator by its requests");
+        };
         let cordon = self.picking(self.for_all_nodes("cordon"), &[main_pick(self.target)]);
         self.require(cordon).await?;
-        let words = ["fault", "crash", &format!("account/{}", operator.account), "--after", &operator.failover_write];
+        let words = ["fault", "crash", &format!("account/{}", workload.account), "--after", write];
         self.require(PlannedStep::from_words(words)).await?;
         let armed_ms = now_ms();
         self.remove_main(" --now").await?;

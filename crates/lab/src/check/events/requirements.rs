@@ -63,6 +63,11 @@ pub(super) const CONTROLLER: Requirement = Requirement {
 pub(super) const OPERATOR: Requirement =
     Requirement { is_met: |target| target.operator.is_some(), otherwise: "no operator runs the pods" };
 
+pub(super) const OPERATOR_IN_RELEASE: Requirement = Requirement {
+    is_met: |target| target.operator.as_ref().is_some_and(|operator| operator.workload.is_some()),
+    otherwise: "the operator is no part of the release",
+};
+
 pub(super) const WORKLOAD_OR_OPERATOR: Requirement = Requirement {
     is_met: |target| !target.pods.workloads.is_empty() || target.operator.is_some(),
     otherwise: "the pods have no StatefulSet or Deployment",

@@ -26,7 +26,7 @@ const SHORT_MS: u64 = 10_000;
 
 pub(super) struct Script<'a, 'stage> {
     pub(super) stage: &'a mut Stage<'stage>,
-    pub(super) job: &'a Job<'a>,
+    pub(super) job: &'a Job,
     pub(super) target: &'a Target,
     /// The target after the upgrade.
     pub(super) next: Option<&'a Target>,

@@ -44,6 +44,7 @@ impl Script<'_, '_> {
         }
         // It replaces the pods in its own time, and the recovery waits for that.
         if let Some(Operator { workload, .. }) = &next.operator {
+            let Some(workload) = workload else { return Ok(()) };
             let template = |objects: &Objects| {
                 let mut all = objects.workloads.iter();
                 let own =
