@@ -1,5 +1,6 @@
 //! The record of the requests of accounts, their faults, and the expectations about operators.
 
+use super::results::{marks, mentions, result_of};
 use super::*;
 use crate::kubernetes::Kubectl;
 
@@ -96,17 +97,17 @@ fn a_fault_of_an_account_that_could_hit_nothing_is_refused() {
     let remote = cluster.address("s1");
     apply_idle_web(&cluster, 1, "standard");
     for (line, reason) in [
-        ("lag account/nobody pods", "there is no service account default/nobody"),
+        ("lag account/nobody pods", "no service account default/nobody"),
         ("lag account/default stores", "has no kind \"stores\""),
         ("lag pod/a pods", "expected an account"),
         ("crash account/default", "needs --after"),
-        ("stale account/default pods --at 99999", "the past is known from"),
+        ("stale account/default pods --at 99999", "past is known"),
         ("crash account/default --after patch\tcm/a/status", "configmaps have no subresource \"status\""),
         ("crash account/default --after patch\tpods/a/status -c wrong", "have no container \"wrong\""),
         ("fail account/default 409 --request create\tcm", "cannot fail with 409"),
         ("fail account/default lost --request get\tcm", "cannot fail with lost"),
         ("fail account/default 500 --request list\tcm/a", "without a name"),
-        ("down account/default", "no running pod has used"),
+        ("down account/default", "no running pod"),
         ("isolate account/default", "holds a Lease"),
         ("heal account/default", "has no fault"),
         (&format!("lag account/default pods --cluster {remote}"), "local cluster"),
@@ -241,7 +242,8 @@ rest: 0s
 ";
     place.file("mine.yaml", scenario);
     let said = alone(&place, "experiment run mine.yaml");
-    assert!(said.code == Some(3) && said.stdout.contains("a Fault object has hit no request"), "{said:#?}");
+    let result = result_of(&place, &said);
+    assert!(result["conclusion"] == "undecided" && mentions(&result["expectations"], &["Fault object"]), "{said:#?}");
 }
 
 #[test]
@@ -310,7 +312,7 @@ rest: 0s
 ";
     place.file("mine.yaml", scenario);
     let said = alone(&place, "experiment run mine.yaml");
-    assert!(super::operators::marks(&said).starts_with("✓✗"), "{said:#?}");
+    assert!(marks(&result_of(&place, &said)).starts_with("✓✗"), "{said:#?}");
     assert!(said.stderr.contains("timed out: pod/web-3"), "{said:#?}");
 }
 
@@ -337,10 +339,10 @@ rest: 0s
 ";
     place.file("mine.yaml", scenario);
     let said = alone(&place, "experiment run mine.yaml");
-    assert_eq!(super::operators::marks(&said), "✓✗✗✗✗?????", "{said:#?}");
-    for part in ["was created 2 times and deleted once", "has sent no request", "no watch of configmaps was held back"]
-    {
-        assert!(said.stdout.contains(part), "{part}: {said:#?}");
+    let result = result_of(&place, &said);
+    assert_eq!(marks(&result), "✓✗✗✗✗?????", "{said:#?}");
+    for parts in [["created 2 times", "deleted once"], ["sent", "no request"], ["no watch", "configmaps"]] {
+        assert!(mentions(&result["expectations"], &parts), "{parts:?}: {said:#?}");
     }
 }
 
@@ -355,7 +357,7 @@ fn the_search_of_an_account_refuses_what_it_cannot_use() {
         ("[{do: get pods}]", "--shard 5/4", "expected PART/PARTS"),
         ("[{do: get pods}]", "--accept crash:all", "unknown failure"),
         ("[{do: get pods}]", "--faults 2", "cannot be used with"),
-        ("[{do: get pods}]", "", "the account default/a has sent no request"),
+        ("[{do: get pods}]", "", "default/a has sent no request"),
     ] {
         place.file("mine.yaml", &format!("cluster: {{servers: 1, nodes: 1}}\nsteps: {steps}\n"));
         let said = alone(&place, &format!("experiment search mine.yaml --account a {flags}"));

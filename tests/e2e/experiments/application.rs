@@ -1,6 +1,7 @@
 //! `check` with a client where an application is: its entrance, the meaning of a recovery, and upgrades.
 
 use super::check::{FILES, RECIPE, place_with_charts, rows, with_helm};
+use super::results::{can_stop, found, mentions, table_of};
 use super::*;
 use crate::needs;
 
@@ -49,12 +50,18 @@ pub(super) fn place_with(files: &[(&str, String)]) -> Cluster {
 
 pub(super) const FLAGS: &str = "--pull=false --storage-class standard";
 
-/// The row of an upgrade, and the output.
-fn upgrade(old: String, new: String, flags: &str) -> (String, Said) {
+/// The table of an upgrade, and the output.
+fn upgrade(old: String, new: String) -> (Value, Said) {
     let place = place_with(&[("old.yaml", old), ("new.yaml", new)]);
-    let said =
-        alone(&place, &format!("check new.yaml --upgrade-from old.yaml --events upgrade --nodes 1 {FLAGS} {flags}"));
-    (rows(&result(&place, "new-check-1")).join(", "), said)
+    let said = alone(&place, &format!("check new.yaml --upgrade-from old.yaml --events upgrade --nodes 1 {FLAGS}"));
+    (table_of(&place, &said), said)
+}
+
+/// Checks that the first row does not pass, because the application cannot write through this entrance.
+#[track_caller]
+fn assert_takes_no_write(table: &Value, entrance: &str) {
+    assert_eq!(found(table, "entrance").0, entrance);
+    assert!(mentions(&table["rows"][0], &["no write of", &format!("through {entrance}")]), "{table:#}");
 }
 
 #[test]
@@ -64,17 +71,19 @@ fn the_application_sees_the_time_in_which_the_service_has_no_pod() {
     let set = redis("db", 1, SERVER, probe).replace("6379}],", "6379}, {containerPort: 2379}],");
     let place = place_with(&[("db.yaml", set + &front("db"))]);
     let said = alone(&place, &format!("check db.yaml --events crash-primary --nodes 1 {FLAGS} --junit a.xml"));
-    assert!(said.code == Some(0) && said.stderr.contains("entrance: front:6379 (it selects the primary)"), "{said:#?}");
-    let row = &result(&place, "db-check-1")["rows"][0];
+    let table = table_of(&place, &said);
+    let (entrance, source) = found(&table, "entrance");
+    assert!(said.code == Some(0) && entrance == "front:6379" && source.contains("primary"), "{said:#?}");
+    let row = &table["rows"][0];
     let [inside, outside] =
         ["longestWithoutWrite", "applicationOutage"].map(|field| row[field]["ms"].as_u64().unwrap());
     assert!(outside > inside + 3_000, "{row}");
-    assert!(said.stdout.contains("the application's longest outage was "), "{said:#?}");
+    assert!(mentions(&table["headline"], &["longest outage"]), "{said:#?}");
 
     let files = ["table.md", "report.html", "result.json"]
         .map(|file| read(&place, &format!("holdfast-runs/db-check-1/{file}")));
     for text in files.iter().chain([&said.stdout, &read(&place, "a.xml")]) {
-        assert!(text.contains("which was not checked: etcd on port 2379"), "{text}");
+        assert!(text.contains("not checked: etcd on port 2379"), "{text}");
     }
     let said = alone(&place, "experiment run holdfast-runs/db-check-1/crash-primary.yaml");
     assert_eq!(said.code, Some(0), "{said:#?}");
@@ -90,13 +99,15 @@ fn a_service_that_leads_nowhere_fails_the_check_unless_a_flag_names_another() {
     let place = place_with(&[("db.yaml", redis("db", 1, SERVER, "") + &front("typo") + &headless)]);
     let check = format!("check db.yaml --events crash-primary --nodes 1 {FLAGS}");
     let said = alone(&place, &format!("{check} --timeout 10s"));
-    assert!(said.stdout.contains("no write of the application through front:6379 succeeds"), "{said:#?}");
-    assert_eq!(rows(&result(&place, "db-check-1")), ["no-fault wrong [no-recovery]", "crash-primary undecided []"]);
+    let table = table_of(&place, &said);
+    assert_takes_no_write(&table, "front:6379");
+    assert_eq!(rows(&table), ["no-fault wrong [no-recovery]", "crash-primary undecided []"]);
 
     let said = alone(&place, &format!("{check} --entrance other"));
     assert!(said.code == Some(2) && said.stderr.contains("db:6379: a headless Service"), "{said:#?}");
     let said = alone(&place, &format!("{check} --entrance db-0.db"));
-    assert!(said.code == Some(0) && said.stderr.contains("entrance: db-0.db:6379 (--entrance)"), "{said:#?}");
+    assert_eq!(said.code, Some(0), "{said:#?}");
+    assert_eq!(found(&table_of(&place, &said), "entrance"), ("db-0.db:6379", "--entrance"));
 }
 
 #[test]
@@ -110,9 +121,10 @@ fn a_replica_that_no_longer_follows_has_not_recovered_and_that_can_be_accepted()
         &place,
         &format!("check db.yaml --events delete-pod {FLAGS} --timeout 15s --accept delete-pod:no-recovery"),
     );
-    assert!(said.code == Some(0) && said.stdout.contains("db-1 is ready, but gets no new writes"), "{said:#?}");
-    assert!(said.stdout.contains("front:6379 is no entrance: it spreads connections"), "{said:#?}");
-    assert_eq!(rows(&result(&place, "db-check-1")), ["delete-pod accepted [no-recovery]"]);
+    let table = table_of(&place, &said);
+    assert!(said.code == Some(0) && mentions(&table["rows"][0], &["db-1 ", "no new writes"]), "{said:#?}");
+    assert_eq!(can_stop(&table, &["front:6379", "spreads"]), Some(false), "{said:#?}");
+    assert_eq!(rows(&table), ["delete-pod accepted [no-recovery]"]);
 }
 
 #[test]
@@ -124,8 +136,9 @@ fn a_recipe_goes_through_the_service_with_the_same_commands() {
         &service("front", "selector: {app: keys}, ports: [{port: 80, targetPort: 2379}]"),
     );
     let said = with_helm(&place, "check keys --pull=false --nodes 1 -n shop --events crash-primary");
-    assert!(said.code == Some(0) && said.stderr.contains("entrance: front:80 "), "{said:#?}");
-    assert_eq!(result(&place, "keys-check-1")["rows"][0]["applicationOutage"]["hasEnded"], true);
+    let table = table_of(&place, &said);
+    assert_eq!((said.code, found(&table, "entrance").0), (Some(0), "front:80"), "{said:#?}");
+    assert_eq!(table["rows"][0]["applicationOutage"]["hasEnded"], true);
 }
 
 #[test]
@@ -136,9 +149,10 @@ fn a_liveness_probe_that_cannot_succeed_fails_the_check_without_an_event() {
     place.file("files.yaml", &FILES.replace("ports:", probe));
     place.file("recipe.yaml", RECIPE);
     let said = alone(&place, "check files.yaml --pull=false --nodes 1 --events crash-all --recipe recipe.yaml");
-    assert!(said.code == Some(1) && said.stdout.contains("without a fault: liveness probe of main fails"), "{said:#?}");
-    assert!(said.stdout.contains("there is no entrance, so the outage of an application is unknown"), "{said:#?}");
-    assert_eq!(rows(&result(&place, "files-check-1")), ["no-fault wrong [unexpected]", "crash-all notTried []"]);
+    let table = table_of(&place, &said);
+    assert!(said.code == Some(1) && mentions(&table["rows"][0], &["liveness probe of main"]), "{said:#?}");
+    assert!(found(&table, "entrance").0 == "none" && mentions(&table["notes"], &["no entrance"]), "{said:#?}");
+    assert_eq!(rows(&table), ["no-fault wrong [unexpected]", "crash-all notTried []"]);
 }
 
 #[test]
@@ -148,7 +162,9 @@ fn the_timeout_bounds_a_refused_drain_whatever_the_grace_period_is() {
       spec: {minAvailable: 1, selector: {matchLabels: {app: files}}}}";
     place.file("files.yaml", &format!("{}---\n{budget}", FILES.replace("PeriodSeconds: 1", "PeriodSeconds: 1800")));
     let said = alone(&place, "check files.yaml --events drain --pull=false --nodes 1 --profile quick --timeout 10s");
-    assert!(said.stdout.contains("the drain has evicted no pod with data"), "{said:#?}");
+    let table = table_of(&place, &said);
+    assert_eq!(rows(&table), ["drain notTried []"], "{said:#?}");
+    assert!(table["rows"][0]["report"].is_string(), "the drain has run: {said:#?}");
 }
 
 #[test]
@@ -158,17 +174,17 @@ fn an_upgrade_with_on_delete_replaces_the_pods() {
         let set = redis("db", 1, &format!("mkdir -p /data/{dir}; {SERVER} --dir /data/{dir}"), "");
         set.replace("  replicas:", "  updateStrategy: {type: OnDelete}\n  replicas:")
     };
-    let (row, said) = upgrade(release("old"), release("new"), "");
-    assert_eq!(row, "upgrade wrong [lost-writes]", "{said:#?}");
+    let (table, said) = upgrade(release("old"), release("new"));
+    assert_eq!(rows(&table), ["upgrade wrong [lost-writes]"], "{said:#?}");
 }
 
 #[test]
 #[ignore = "needs redis-server and user namespaces"]
 fn an_upgrade_to_another_set_is_judged_by_that() {
     let release = |name: &str| redis(name, 1, SERVER, "") + &front(name);
-    let (row, said) = upgrade(release("old"), release("new"), "");
-    assert_eq!(row, "upgrade wrong [lost-writes]", "{said:#?}");
-    assert!(said.stdout.contains("the application lost "), "{said:#?}");
+    let (table, said) = upgrade(release("old"), release("new"));
+    assert_eq!(rows(&table), ["upgrade wrong [lost-writes]"], "{said:#?}");
+    assert!(table["rows"][0]["applicationLostWrites"].as_u64() > Some(0), "{said:#?}");
 }
 
 #[test]
@@ -176,8 +192,8 @@ fn an_upgrade_to_another_set_is_judged_by_that() {
 fn an_upgrade_that_turns_on_a_password_passes() {
     let env = "env: [{name: REDIS_PASSWORD, value: swordfish}]";
     let new = redis("db", 1, &format!("{SERVER} --requirepass $REDIS_PASSWORD"), env);
-    let (row, said) = upgrade(redis("db", 1, SERVER, "") + &front("db"), new + &front("db"), "");
-    assert_eq!(row, "upgrade passed []", "{said:#?}");
+    let (table, said) = upgrade(redis("db", 1, SERVER, "") + &front("db"), new + &front("db"));
+    assert_eq!(rows(&table), ["upgrade passed []"], "{said:#?}");
 }
 
 #[test]
@@ -190,8 +206,9 @@ fn an_upgrade_that_does_not_reach_every_pod_is_undecided() {
     place.file("old.yaml", &set);
     place.file("new.yaml", &set.replace("open sesame", "open barley"));
     let said = alone(&place, "check new.yaml --upgrade-from old.yaml --events upgrade --pull=false --nodes 1");
-    assert!(said.stdout.contains("the new revision has not reached files-0"), "{said:#?}");
-    assert_eq!(rows(&result(&place, "new-check-1")), ["upgrade undecided []"]);
+    let table = table_of(&place, &said);
+    assert!(mentions(&table["rows"][0]["sentence"], &["not reached files-0"]), "{said:#?}");
+    assert_eq!(rows(&table), ["upgrade undecided []"]);
 }
 
 #[test]
@@ -199,8 +216,9 @@ fn an_upgrade_that_does_not_reach_every_pod_is_undecided() {
 fn a_change_of_values_is_an_upgrade_that_reaches_the_pods_through_their_config_map() {
     let place = place_with_charts();
     let said = with_helm(&place, &format!("check cache --upgrade-from-set appendonly=true --events upgrade {FLAGS}"));
-    assert!(said.stdout.contains("has changed settings of sts/cache and replaced no pod"), "{said:#?}");
-    assert_eq!(rows(&result(&place, "cache-check-1")), ["upgrade wrong [lost-writes]"]);
+    let table = table_of(&place, &said);
+    assert!(mentions(&table["rows"][0]["notes"], &["sts/cache", "replaced no pod"]), "{said:#?}");
+    assert_eq!(rows(&table), ["upgrade wrong [lost-writes]"]);
 }
 
 /// A Deployment whose pod runs a line of the shell, and declares the port of Redis.
@@ -212,26 +230,28 @@ fn proxy(line: &str) -> String {
     )
 }
 
-/// The output of a check that must not pass.
-fn failure_of(manifests: String, flags: &str) -> String {
+/// The place and the output of a check that must not pass.
+fn failure_of(manifests: String, flags: &str) -> (Cluster, Said) {
     let place = place_with(&[("db.yaml", manifests + &service("db", "clusterIP: None, selector: {app: db}"))]);
     let said = alone(&place, &format!("check db.yaml --events crash-primary --timeout 10s {FLAGS}{flags}"));
     assert!(matches!(said.code, Some(1 | 3)), "{said:#?}");
-    said.stdout + &said.stderr
+    (place, said)
 }
 
 #[test]
 #[ignore = "needs redis-server and user namespaces"]
 fn a_pod_that_exits_at_each_start_fails_the_check() {
-    let said = failure_of(redis("db", 1, SERVER, "") + &proxy("sleep 0.3; exit 1"), " --nodes 1");
+    let (_, said) = failure_of(redis("db", 1, SERVER, "") + &proxy("sleep 0.3; exit 1"), " --nodes 1");
+    let said = said.stdout + &said.stderr;
     assert!(said.contains("keeps exiting") || said.contains("deployment/proxy (0 of 1 pods)"), "{said}");
 }
 
 #[test]
 #[ignore = "needs redis-server and user namespaces"]
 fn the_application_does_not_go_around_a_proxy_that_takes_no_write() {
-    let said = failure_of(redis("db", 1, SERVER, "") + &proxy("exec sleep 100000") + &front("proxy"), " --nodes 1");
-    assert!(said.contains("no write of the application through front:6379 succeeds"), "{said}");
+    let (place, said) =
+        failure_of(redis("db", 1, SERVER, "") + &proxy("exec sleep 100000") + &front("proxy"), " --nodes 1");
+    assert_takes_no_write(&table_of(&place, &said), "front:6379");
 }
 
 #[test]
@@ -241,8 +261,8 @@ fn sentinel_does_not_replace_a_service_for_the_primary_that_has_no_endpoint() {
                     redis-server /data/sentinel.conf --sentinel --protected-mode no";
     let services = service("watch", "selector: {app: db}, ports: [{port: 26379}]")
         + &service("db-master", "ports: [{port: 6379}]");
-    let said = failure_of(redis("db", 1, &format!("{sentinel} & {SERVER}"), "") + &services, " --nodes 1");
-    assert!(said.contains("no write of the application through db-master:6379 succeeds"), "{said}");
+    let (place, said) = failure_of(redis("db", 1, &format!("{sentinel} & {SERVER}"), "") + &services, " --nodes 1");
+    assert_takes_no_write(&table_of(&place, &said), "db-master:6379");
 }
 
 #[test]
@@ -250,6 +270,7 @@ fn sentinel_does_not_replace_a_service_for_the_primary_that_has_no_endpoint() {
 fn an_entrance_that_also_leads_to_replicas_has_not_settled() {
     let line = format!(r#"[ $(hostname) = db-0 ] || set -- --replicaof db-0.db 6379; {SERVER} "$@""#);
     let writes = service("db-master", "selector: {app: db}, ports: [{port: 6379}]");
-    let said = failure_of(redis("db", 3, &line, "") + &writes, "");
-    assert!(said.contains("the entrance db-master:6379 (some writes fail) has not settled"), "{said}");
+    let (place, said) = failure_of(redis("db", 3, &line, "") + &writes, "");
+    let table = table_of(&place, &said);
+    assert!(mentions(&table["rows"], &["db-master:6379", "some writes fail", "not settled"]), "{said:#?}");
 }

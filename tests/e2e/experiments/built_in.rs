@@ -63,13 +63,13 @@ fn two_writers_leaves_a_report_and_a_past_that_can_be_asked() {
     let place = passes("two-writers --with patience=2s --with twice=1s");
     let page = read(&place, "holdfast-runs/two-writers-1/report.html");
     for text in [
-        "Passed",
+        "class='verdict good'",
         "Holdfast holds tickets-0",
-        "A second copy of tickets-0 starts",
+        "second copy of tickets-0",
         "tickets-0 runs twice",
         "changes, client 1",
         "Swarm",
-        "Programs of this machine ran in place of busybox;",
+        "in place of busybox",
     ] {
         assert!(page.contains(text), "{text}");
     }
@@ -98,7 +98,7 @@ fn two_writers_leaves_a_report_and_a_past_that_can_be_asked() {
         (format!("experiment changes {held}.."), "incarnation 1 → 2"),
         ("events --type PodRem* --not configmaps".to_owned(), "force-deleted"),
         ("experiment judge".to_owned(), "Some(0) ✓"),
-        ("get pods --at +1h".to_owned(), "Some(1) error: the past is known from revision"),
+        ("get pods --at +1h".to_owned(), "Some(1) error: the past is known"),
         ("scale sts/tickets --replicas=2".to_owned(), "Some(2) error: the past can only be read"),
         ("down".to_owned(), "Some(2) error: the past can only be read"),
     ] {
@@ -127,7 +127,8 @@ fn the_scenario_with_a_bug_fails_at_the_same_expectation_as_in_the_simulator() {
         assert_eq!(alone(&place, line).code, Some(1), "{line}");
         let result = result(&place, &format!("careless-force-{number}"));
         let missed = result["expectations"].as_array().unwrap().iter().filter(|one| one["isMet"] == false);
-        assert_eq!(missed.map(|one| &one["text"]).collect::<Vec<_>>(), ["No pod ever runs twice."], "{line}");
+        let places: Vec<_> = missed.map(|one| one["place"].as_str().unwrap()).collect();
+        assert!(matches!(places[..], [only] if only.ends_with("expect[1]")), "{line}: {places:?}");
         let judged = alone(&place, &format!("experiment judge --run holdfast-runs/careless-force-{number}"));
         assert!(judged.code == Some(1) && judged.stderr.contains("expect[1]"), "{judged:#?}");
     }

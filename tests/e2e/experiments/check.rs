@@ -5,6 +5,7 @@ use std::fs::File;
 use rustix::process::{Pid, Signal, kill_process};
 use time_limit::ChildInTime as _;
 
+use super::results::{found, mentions, table_of, text};
 use super::*;
 use crate::harness::{PATIENCE, eventually};
 use crate::needs;
@@ -66,14 +67,14 @@ fn a_mistake_is_refused_before_a_cluster_starts() {
     let place = Cluster::prepared(&[]);
     place.file("files.yaml", FILES);
     for (flags, reason) in [
-        ("./missing", "there is no such chart, file or directory"),
-        ("files.yaml --set a=b", "the options of Helm need a chart"),
+        ("./missing", "no such chart"),
+        ("files.yaml --set a=b", "need a chart"),
         ("files.yaml --protocol oracle", "expected postgresql, mysql, redis"),
         ("files.yaml --recipe files.yaml", "--recipe: files.yaml: "),
         ("files.yaml --accept crash:lost-writes", "unknown event"),
         ("files.yaml --events upgrade", "needs --upgrade-from"),
         ("files.yaml --save missing/all.yaml", "missing/all.yaml: it cannot be written"),
-        ("files.yaml --save files.yaml", "is not a scenario that holdfast has saved"),
+        ("files.yaml --save files.yaml", "is not a scenario"),
     ] {
         let said = alone(&place, &format!("check {flags}"));
         assert!(said.code == Some(2) && said.stderr.contains(reason), "{flags}: {said:#?}");
@@ -88,9 +89,10 @@ fn an_unknown_protocol_gets_times_of_recovery_and_never_passes() {
     let said =
         alone(&place, "check files.yaml --pull=false --nodes 1 --events crash-primary,crash-all --junit a/b.xml");
     assert_eq!(said.code, Some(3), "{said:#?}");
-    assert!(said.stderr.contains("protocol: unknown (ports 7000; "), "{said:#?}");
-    assert!(said.stdout.contains("recovers; no data was checked"), "{said:#?}");
-    let table = result(&place, "files-check-1");
+    let table = table_of(&place, &said);
+    assert!(matches!(found(&table, "protocol"), ("unknown", source) if source.contains("7000")), "{said:#?}");
+    // The cell of such a row does not say "passed".
+    assert!(table["rows"][0]["lostWrites"].is_null() && said.stdout.contains("recovers; no data"), "{said:#?}");
     assert_eq!(rows(&table), ["crash-primary passed []", "crash-all notTried []"]);
     assert_eq!(table["rows"][0]["untilReady"]["hasEnded"], true, "{table}");
     assert!(read(&place, "a/b.xml").contains(r#"<testsuites tests="2" failures="0" errors="1" "#));
@@ -106,10 +108,13 @@ fn a_recipe_of_the_user_gets_the_login_of_the_container() {
     assert!(said.code == Some(2) && said.stderr.contains("files-0 rejected every login"), "{said:#?}");
 
     let said = alone(&place, &format!("{check} --markdown table.md"));
-    assert!(said.code == Some(0) && said.stderr.contains("password: accepted (WORD)"), "{said:#?}");
+    assert_eq!(said.code, Some(0), "{said:#?}");
+    assert_eq!(found(&table_of(&place, &said), "password"), ("accepted", "WORD"));
     assert!(read(&place, "table.md").contains("| deletion of the only pod | 0 | "));
     let report = read(&place, "holdfast-runs/files-check-2/delete-pod/report.html");
-    assert!(report.contains("acknowledged writes after the deletion of its only pod</h1>"), "{report}");
+    let title = result(&place, "files-check-2/delete-pod")["title"].take();
+    assert!(mentions(&title, &["writes after", "deletion", "only pod"]), "{title}");
+    assert!(report.contains(&format!("{}</h1>", text(&title))), "{report}");
     assert!(!report.contains("<b>holds</b>") && !format!("{said:?}").contains("sesame"), "{said:#?}");
 }
 
@@ -120,20 +125,20 @@ fn a_chart_that_loses_writes_fails_only_its_rows_and_can_be_accepted() {
     let flags = "--events crash-primary,crash-replica --accept crash-primary:lost-writes,crash-replica:lost-writes";
     let said = with_helm(&place, &format!("check cache --pull=false {flags} -o json"));
     assert_eq!(said.code, Some(0), "{said:#?}");
-    assert!(said.stderr.contains("REDIS_PASSWORD_FILE, from the key word of the Secret cache"), "{said:#?}");
-    let table: Value = serde_json::from_str(&said.stdout).unwrap();
+    let table = table_of(&place, &said);
+    assert_eq!(serde_json::from_str::<Value>(&said.stdout).unwrap(), table);
+    let (_, source) = found(&table, "password");
+    assert!(["REDIS_PASSWORD_FILE", "key word", "Secret cache"].iter().all(|part| source.contains(part)), "{source}");
     assert_eq!(rows(&table), ["crash-primary accepted [lost-writes]", "crash-replica passed []"]);
-    assert_eq!(table["notes"][0], "crash-replica:lost-writes is accepted, but did not occur");
-    let sentence = table["rows"][0]["sentence"].as_str().unwrap();
-    assert!(sentence.starts_with("Redis ") && sentence.contains("from before a crash of its primary; "), "{sentence}");
-
-    let cause = table["rows"][0]["causes"][0].as_str().unwrap();
-    assert!(cause.starts_with("appendonly is no (see the key redis.conf of the ConfigMap settings)"), "{table}");
+    assert!(mentions(&table["notes"][0], &["crash-replica:lost-writes", "not occur"]), "{table}");
+    let row = &table["rows"][0];
+    assert!(mentions(&row["sentence"], &["Redis ", "from before", "crash of its primary"]), "{row}");
+    assert!(mentions(&row["causes"][0], &["appendonly is no", "redis.conf", "ConfigMap settings"]), "{row}");
 
     let run = "holdfast-runs/cache-check-1/crash-primary";
     assert!(!read(&place, &format!("{run}/report.html")).contains("appendonly no"));
     let said = alone(&place, &format!("experiment share {run} --show-config -o run.tar.gz"));
-    assert!(said.stderr.contains("the ConfigMaps that pods mount, in data/configmaps: settings"), "{said:#?}");
+    assert!(said.stderr.contains("data/configmaps: settings"), "{said:#?}");
     let archive = place.working_dir().join("run.tar.gz").display().to_string();
     for file in ["data/configmaps/settings/redis.conf", "report.html"] {
         needs::success_of(&format!("tar -xOf {archive} crash-primary/{file} | grep -q 'appendonly no'"), file);
@@ -145,8 +150,9 @@ fn a_chart_that_loses_writes_fails_only_its_rows_and_can_be_accepted() {
 fn an_upgrade_of_a_chart_with_a_volume_keeps_its_data() {
     let place = place_with_charts();
     let said = with_helm(&place, "check keys --pull=false --nodes 1 -n shop --upgrade-from keys --events upgrade");
-    assert!(said.code == Some(0) && said.stderr.contains("protocol: etcd (port 2379 of "), "{said:#?}");
-    let table = result(&place, "keys-check-1");
+    let table = table_of(&place, &said);
+    let (protocol, source) = found(&table, "protocol");
+    assert!(said.code == Some(0) && protocol == "etcd" && source.starts_with("port 2379"), "{said:#?}");
     assert_eq!(rows(&table), ["upgrade passed []"]);
     assert!(table["rows"][0]["untilReady"]["ms"].as_u64() > Some(0), "{table}");
 }
@@ -173,15 +179,16 @@ fn an_upgrade_that_kubernetes_would_reject_fails() {
     let place = Cluster::prepared(&[]);
     place.file("old.yaml", FILES);
     place.file("new.yaml", &FILES.replace("16Mi", "32Mi"));
-    for (run, profile, sentence) in [
-        ("new-check-1", "kubernetes", "spec.volumeClaimTemplates: may not be changed"),
-        ("new-check-2", "quick", "would reject the change of the volumeClaimTemplates of sts/files"),
+    for (profile, reason) in [
+        ("kubernetes", ["spec.volumeClaimTemplates", "may not be changed"]),
+        ("quick", ["volumeClaimTemplates of sts/files", "would reject"]),
     ] {
         let flags = format!("--events upgrade --pull=false --nodes 1 --profile {profile}");
         let said = alone(&place, &format!("check new.yaml --upgrade-from old.yaml {flags}"));
-        assert!(said.stdout.contains("note: no Service selects the pods"), "{said:#?}");
-        assert!(said.stdout.contains(sentence), "{said:#?}");
-        assert_eq!(rows(&result(&place, run)), ["upgrade wrong [rejected]"]);
+        let table = table_of(&place, &said);
+        assert!(mentions(&table["notes"], &["no Service selects"]), "{said:#?}");
+        assert!(mentions(&table["rows"][0], &reason), "{said:#?}");
+        assert_eq!(rows(&table), ["upgrade wrong [rejected]"]);
     }
 }
 
@@ -216,13 +223,11 @@ fn a_loss_of_all_earlier_writes_is_named_so_and_has_no_negative_time() {
         "check files.yaml --events crash-primary --pull=false --nodes 1 --recipe recipe.yaml --junit a.xml",
     );
     assert_eq!(said.code, Some(1), "{said:#?}");
-    for part in [
-        "acknowledged writes from before a crash of its only pod",
-        "all data from before the fault is gone",
-        "s before the start",
-    ] {
-        assert!(said.stdout.contains(part), "{part}: {said:#?}");
-    }
+    let table = table_of(&place, &said);
+    assert_eq!(rows(&table), ["crash-primary wrong [lost-writes]"]);
+    let row = &table["rows"][0];
+    assert!(mentions(&row["sentence"], &["from before", "crash of its only pod"]), "{row}");
+    assert!(mentions(&row["notes"], &["all data", "s before the start"]), "{row}");
     let report = read(&place, "holdfast-runs/files-check-1/crash-primary/report.html");
     // Only the labels of the ruler are negative.
     let mut parts = report.split("<div class=ruler>");
@@ -269,7 +274,12 @@ fn a_password_in_a_configuration_file_is_found_and_hidden() {
     let flags = "--pull=false --nodes 1 --events crash-primary --recipe recipe.yaml --accept-file accepted.txt";
     let said = alone(&place, &format!("check files.yaml {flags} --show-config --markdown table.md"));
     assert_eq!(said.code, Some(0), "{said:#?}");
-    assert!(said.stderr.contains("password: accepted (requirepass, from the ConfigMap config)"), "{said:#?}");
+    let table = table_of(&place, &said);
+    let (password, source) = found(&table, "password");
+    assert!(
+        password == "accepted" && source.starts_with("requirepass") && source.ends_with("ConfigMap config"),
+        "{said:#?}"
+    );
     let report = read(&place, "holdfast-runs/files-check-1/crash-primary/report.html");
     assert!(report.contains("requirepass"), "{report}");
     for text in [said.stdout, said.stderr, report, read(&place, "table.md")] {
@@ -339,7 +349,7 @@ fn the_profile_is_printed_and_saved_and_the_quick_one_gives_lower_bounds() {
     for (run, flag, profile) in [("files-check-1", "", "kubernetes"), ("files-check-2", " --profile quick", "quick")] {
         let said = alone(&place, &format!("check files.yaml --pull=false --nodes 1 --events crash-primary{flag}"));
         assert!(said.stderr.contains(&format!("profile: {profile}\n")), "{said:#?}");
-        assert_eq!(said.stdout.contains("the times are lower bounds"), profile == "quick", "{said:#?}");
+        assert_eq!(said.stdout.contains("lower bounds"), profile == "quick", "{said:#?}");
         assert_eq!(result(&place, run)["profile"], profile);
         for scenario in ["crash-primary.yaml", "all-events.yaml"] {
             let text = read(&place, &format!("holdfast-runs/{run}/{scenario}"));
@@ -373,8 +383,9 @@ fn a_row_names_the_group_that_has_broken_a_private_directory_and_the_signal_that
             "check files.yaml --pull=false --nodes 1 --events delete-pod --recipe recipe.yaml --timeout 20s",
         );
         assert_eq!(said.code, Some(code), "{said:#?}");
-        assert!(said.stdout.contains("files-0 ignored SIGTERM, so each stop takes 1s"), "{said:#?}");
-        assert_eq!(said.stdout.contains("fsGroup has changed the mode of /data/pg in files-0"), code == 1, "{said:#?}");
+        let table = table_of(&place, &said);
+        assert!(mentions(&table, &["files-0 ignored SIGTERM", " 1s"]), "{said:#?}");
+        assert_eq!(mentions(&table["rows"], &["fsGroup", "/data/pg", "files-0"]), code == 1, "{said:#?}");
     }
 }
 
@@ -386,8 +397,6 @@ fn a_power_loss_says_that_an_empty_dir_has_kept_unsynced_data() {
     place.file("files.yaml", &FILES.replace("/data}]\n", mounts).replace("MOUNT_DATA", "MOUNT_SCRATCH"));
     place.file("recipe.yaml", &RECIPE.replace("MOUNT_DATA", "MOUNT_SCRATCH"));
     let said = alone(&place, "check files.yaml --pull=false --nodes 1 --events power-loss --recipe recipe.yaml");
-    assert!(
-        said.stdout.contains("the emptyDir scratch of files-0 has kept its files across the reboot, even"),
-        "{said:#?}"
-    );
+    let table = table_of(&place, &said);
+    assert!(mentions(&table["rows"][0]["notes"], &["emptyDir scratch", "files-0", "kept its files"]), "{said:#?}");
 }

@@ -1,6 +1,7 @@
 //! `check` of a database that an operator runs. The chart `operator` has one for Redis.
 
 use super::check::{place_with_charts, rows, with_helm};
+use super::results::{found, mentions, table_of};
 use super::*;
 use crate::needs;
 
@@ -25,16 +26,18 @@ fn the_database_of_an_operator_needs_no_flag_and_the_operator_can_be_taken_away(
     let place = place_with_cache("");
     let said =
         with_helm(&place, &format!("check operator cache.yaml -n sales --events operator-down --longest 6s {FLAGS}"));
-    for line in [
-        "pods:     shop-0, shop-1 (a custom object owns them)",
-        "operator: deployment/manager (it has created these pods for cache.example.org/shop)",
-        "password: accepted (the key password of the Secret shop-login)",
-        "entrance: shop-rw:6379",
+    let table = table_of(&place, &said);
+    for (subject, value, source) in [
+        ("pods", "shop-0, shop-1", "custom object"),
+        ("operator", "deployment/manager", "cache.example.org/shop"),
+        ("password", "accepted", "password of the Secret shop-login"),
     ] {
-        assert!(said.stderr.contains(line), "{line}: {said:#?}");
+        let found = found(&table, subject);
+        assert!(found.0 == value && found.1.contains(source), "{subject}: {found:?}");
     }
-    assert_eq!(rows(&result(&place, "cache-check-1")), ["operator-down passed []"], "{said:#?}");
-    assert!(said.stdout.contains("writes did not go on within 6s without the operator"), "{said:#?}");
+    assert_eq!(found(&table, "entrance").0, "shop-rw:6379");
+    assert_eq!(rows(&table), ["operator-down passed []"], "{said:#?}");
+    assert!(mentions(&table["rows"][0]["notes"], &["did not go on", " 6s "]), "{said:#?}");
     let report = read(&place, "holdfast-runs/cache-check-1/operator-down/report.html");
     assert!(report.contains("Endpoints of Services") && report.contains("sales/shop-rw"));
 }

@@ -167,7 +167,9 @@ rest: 2s"
 
 mod long {
     use super::*;
-    use crate::experiments::check::{FILES, RECIPE, place_with_charts, with_helm};
+    use crate::experiments::check::{FILES, RECIPE, place_with_charts, rows, with_helm};
+    use crate::experiments::outcomes::{Verdict, assert_verdict};
+    use crate::experiments::results::table_of;
 
     #[test]
     #[ignore = "needs helm-4, docker-registry, skopeo and user namespaces"]
@@ -179,14 +181,12 @@ mod long {
         place.file("recipe.yaml", RECIPE);
         for (subject, name) in [("keys -f keys/values.yaml", "keys"), ("keys/templates/all.yaml", "all")] {
             let flags = "-n shop --nodes 1 --events crash-primary --recipe recipe.yaml";
-            for (line, code, text) in [
-                (format!("check {subject} {flags}"), 1, "FAILED"),
-                (format!("experiment share holdfast-runs/{name}-check-1/crash-primary -o {name}.tgz"), 0, ".tgz"),
-                (format!("experiment run {name}.tgz"), 1, "The first lost value"),
-            ] {
-                let said = with_helm(&place, &line);
-                assert!(said.code == Some(code) && said.stdout.contains(text), "{line}: {said:#?}");
-            }
+            let said = with_helm(&place, &format!("check {subject} {flags}"));
+            assert_eq!(rows(&table_of(&place, &said)), ["crash-primary wrong [lost-writes]"], "{said:#?}");
+            let share = format!("experiment share holdfast-runs/{name}-check-1/crash-primary -o {name}.tgz");
+            let said = with_helm(&place, &share);
+            assert!(said.code == Some(0) && said.stdout.contains(".tgz"), "{said:#?}");
+            assert_verdict(&place, &with_helm(&place, &format!("experiment run {name}.tgz")), Verdict::Lost);
         }
     }
 }

@@ -5,7 +5,8 @@ use std::fs::File;
 use time_limit::ChildInTime as _;
 
 use super::check::{FILES, RECIPE, rows};
-use super::search::{FORGETFUL, LOGIN, place_with};
+use super::results::{mentions, table_of, text};
+use super::search::{FORGETFUL, LOGIN, kept_runs, place_with};
 use super::*;
 use crate::harness::{PATIENCE, eventually};
 
@@ -24,22 +25,23 @@ fn a_red_row_names_its_setting_and_a_comparison_shows_the_mend() {
     let check = "check files.yaml --pull=false --nodes 1 --recipe recipe.yaml --markdown table.md";
     let said = alone(&place, &format!("{check} --events crash-primary --times 2"));
     let first = "holdfast-runs/files-check-1";
-    assert!(said.code == Some(1) && said.stdout.contains("FAILED: lost writes (failed 2 of 2)"), "{said:#?}");
+    let table = table_of(&place, &said);
+    let row = &table["rows"][0];
+    assert_eq!(rows(&table), ["crash-primary wrong [lost-writes]"], "{said:#?}");
+    assert!(row["failedRuns"] == 2 && row["runs"] == 2 && said.stdout.contains("2 of 2"), "{said:#?}");
+    assert!(mentions(&row["causes"][0], &["keep-values is never", "KEEP_VALUES", "container main"]), "{row}");
+    let cause = format!("cause: {}", text(&row["causes"][0]));
     assert!(said.stdout.contains(&format!("--compare {first} --only-failed")), "{said:#?}");
     let scenario = read(&place, &format!("{first}/crash-primary.yaml"));
     assert!(scenario.contains("when: writes") && scenario.contains("failed: 2 of 2"), "{scenario}");
     let kept = alone(&place, &format!("experiment judge --run {first}/crash-primary")).stdout;
     for text in [said.stdout, kept, read(&place, "table.md").replace('\\', "")] {
-        assert!(
-            text.contains("cause: keep-values is never (see the variable KEEP_VALUES of container main)"),
-            "{text}"
-        );
-        assert!(!text.contains("sync-values"), "{text}");
+        assert!(text.contains(&cause) && !text.contains("sync-values"), "{text}");
     }
 
     place.file("files.yaml", &store("always"));
     let said = alone(&place, &format!("{check} --events crash-primary --compare {first} --only-failed"));
-    let table = result(&place, "files-check-2");
+    let table = table_of(&place, &said);
     assert_eq!(rows(&table), ["crash-primary passed []", "upgrade passed []"], "{said:#?}");
     assert_eq!(table["comparison"]["rows"][0]["change"], "mended");
     // The rate asks for three runs. A quick one is repeated if it ends while the others still run in other clusters.
@@ -48,13 +50,16 @@ fn a_red_row_names_its_setting_and_a_comparison_shows_the_mend() {
         Some(4) => 15,
         runs => panic!("{runs:?} runs: {said:#?}"),
     };
-    assert_eq!(table["comparison"]["rows"][0]["luck"], format!("about once in {odds} times"));
-    for text in [said.stdout, read(&place, "table.md").replace('\\', "")] {
-        let key = "values that differ: statefulset/files: spec.template.spec.containers[0].env[0].value\n";
-        assert!(text.contains(key) && text.contains("lost writes in 2 of 2") && text.contains("mended"), "{text}");
+    let compared = &table["comparison"]["rows"][0];
+    assert!(mentions(&compared["luck"], &[&format!(" {odds} ")]), "{compared}");
+    assert!(mentions(&compared["before"], &["lost writes", "2 of 2"]), "{compared}");
+    let key = "statefulset/files: spec.template.spec.containers[0].env[0].value";
+    assert_eq!(table["comparison"]["changedValues"], serde_json::json!([key]));
+    for output in [said.stdout, read(&place, "table.md").replace('\\', "")] {
+        assert!([key, text(&compared["before"]), "mended"].iter().all(|part| output.contains(part)), "{output}");
     }
 
-    for (dir, reason) in [("holdfast-runs/files-check-2", "no event of the earlier check"), (".", "result.json")] {
+    for (dir, reason) in [("holdfast-runs/files-check-2", "no event of"), (".", "result.json")] {
         let said = alone(&place, &format!("{check} --compare {dir} --only-failed"));
         assert!(said.code == Some(2) && said.stderr.contains(reason), "{said:#?}");
     }
@@ -84,11 +89,11 @@ fn a_scenario_with_a_rate_runs_until_it_fails_and_says_what_a_pass_is_worth() {
         expect: [{end: 'holds = {holds}'}]}";
     let place = place_with(scenario);
     let said = alone(&place, "experiment run mine.yaml");
-    let luck = "passed 4 runs; a program that failed 6 of 7 runs does so by luck about once in 66 times";
-    assert!(said.code == Some(0) && said.stdout.contains(luck), "{said:#?}");
+    let conclusions = || Vec::from_iter(kept_runs(&place).iter().map(|run| result(&place, run)["conclusion"].take()));
+    assert_eq!(conclusions(), ["passed"; 4], "{said:#?}");
+    let has_odds = |line: &str| ["4 runs", "6 of 7", " 66 "].iter().all(|part| line.contains(part));
+    assert!(said.code == Some(0) && said.stdout.lines().any(has_odds), "{said:#?}");
     let said = alone(&place, "experiment run mine.yaml --with holds=1");
-    assert!(
-        said.code == Some(1) && said.stderr.contains("run 1 of 4") && !said.stderr.contains("run 2 of"),
-        "{said:#?}"
-    );
+    assert!(said.code == Some(1) && said.stderr.contains("1 of 4"), "{said:#?}");
+    assert_eq!(conclusions()[4..], ["wrong"], "{said:#?}");
 }

@@ -1,5 +1,8 @@
 //! Loads with a model, on programs that are a few lines of the shell, and histories from elsewhere.
 
+use super::results::{
+    assert_prints_findings, blamed, history, is_not_linearizable, list, marks, mentions, result_of, text,
+};
 use super::*;
 use time_limit::CommandInTime as _;
 
@@ -86,22 +89,23 @@ steps:
 "#
     ));
     assert_eq!(said.code, Some(1), "{said:#?}");
-    for words in [
-        "✓ honest: all ",
-        "✗ forgetful: 1 of ",
-        "The first lost value is 2, written by store-0",
-        "? broken: undecided: no write was acknowledged",
-        "exit code 1: no table",
-        "? destroyed: undecided: the set could not be read in the end",
-        "✗ stale: not linearizable",
-        "✓ lasting: all ",
-    ] {
-        assert!(said.stdout.contains(words), "{words}: {said:#?}");
-    }
-    assert!(said.stderr.contains("image unknown is not loaded"), "{said:#?}");
+    let result = result_of(&place, &said);
+    let loads = ["honest", "forgetful", "broken", "destroyed", "stale", "lasting"].map(|load| history(&result, load));
+    assert_eq!(
+        loads.map(|one| &one["conclusion"]),
+        ["right", "wrong", "undecided", "undecided", "wrong", "right"],
+        "{said:#?}"
+    );
+    let [_, forgetful, broken, destroyed, stale, _] = loads;
+    assert_eq!(blamed(&place, &said, "forgetful"), [(2, "store-0".to_owned())]);
+    assert_eq!(result["measures"]["lostWrites"], 1);
+    assert!(mentions(&broken["sentence"], &["no write"]) && mentions(broken, &["code 1: no table"]), "{broken}");
+    assert!(mentions(&destroyed["sentence"], &["not be read"]), "{destroyed}");
+    assert!(is_not_linearizable(stale), "{stale}");
+    assert!(said.stderr.contains("unknown is not loaded"), "{said:#?}");
     let page = read(&place, "holdfast-runs/mine-1/report.html");
     let headline = page.split("<p class='verdict bad'>").nth(1).unwrap();
-    assert!(headline.starts_with("Failed: forgetful: 1 of "), "{headline}");
+    assert!(headline.starts_with(&format!("Failed: forgetful: {}", text(&forgetful["sentence"]))), "{headline}");
     for words in
         ["a stale read", "class=proof", "class='ok read'", "|| echo $VALUE &gt;&gt; forgetful", "says $((6 * 7))"]
     {
@@ -111,10 +115,8 @@ steps:
     assert!(junit.contains(r#"<testsuites tests="8" failures="2" errors="2" "#), "{junit}");
     assert!(read(&place, "holdfast-runs/mine-1/data/history-broken.jsonl").contains("client on n2"));
     let again = alone(&place, "experiment judge --run holdfast-runs/mine-1");
-    assert!(
-        again.code == Some(1) && again.stdout.contains("The first lost value is 2, written by store-0"),
-        "{again:#?}"
-    );
+    assert_eq!(again.code, Some(1), "{again:#?}");
+    assert_prints_findings(&again, &result);
 }
 
 #[test]
@@ -135,12 +137,12 @@ steps:
 - {do: "exec store-0 -- sleep 1000", retry: 100ms, mayFail: true}
 expect: [{succeeds: right}, {succeeds: wrong}]
 "#);
-    assert!(said.code == Some(1) && said.stderr.contains("1 of 2 expectations"), "{said:#?}");
+    assert!(said.code == Some(1) && said.stderr.contains("1 of 2"), "{said:#?}");
     let (page, result) = (read(&place, "holdfast-runs/mine-1/report.html"), result(&place, "mine-1"));
     for words in ["4321", "did not end within", "1 of 2 expectations", "store-1 is not ready"] {
         assert!(page.contains(words), "{words}");
     }
-    assert_eq!([0, 1].map(|index| result["expectations"][index]["isMet"] == true), [true, false]);
+    assert_eq!(marks(&result), "✓✗");
     let logs = result["logs"].as_array().unwrap();
     assert_eq!(logs.len(), 2, "{logs:?}");
     for log in logs {
@@ -231,9 +233,10 @@ expect:
 - {{after: frozen, during: 1s..4s, that: paused done = 0}}
 "#
     ));
-    let findings = result(&place, "mine-1")["expectations"].take();
-    assert!(findings[0]["isMet"] == true && findings[1]["isMet"] == true, "{said:#?}");
-    assert!(said.stdout.contains("lagging: undecided: the last reads disagree"), "{said:#?}");
+    let result = result_of(&place, &said);
+    assert!(marks(&result).starts_with("✓✓"), "{said:#?}");
+    let lagging = history(&result, "lagging");
+    assert!(lagging["conclusion"] == "undecided" && mentions(&lagging["sentence"], &["disagree"]), "{said:#?}");
 }
 
 #[test]
@@ -251,17 +254,17 @@ steps: [{{at: 2s, do: fault resume n1}}]
 expect: [{{never: two-at-once}}]
 "
     ));
+    let result = result_of(&place, &said);
+    assert!(mentions(&result["failure"], &["n1 is not paused"]), "{said:#?}");
+    let writes = history(&result, "writes");
+    assert!(writes["conclusion"] == "undecided" && mentions(&writes["sentence"], &["aborted"]), "{said:#?}");
     for said in [said, alone(&place, "experiment judge --run mine")] {
         assert!(said.code == Some(3) && said.stderr.contains("n1 is not paused"), "{said:#?}");
-        assert!(
-            said.stdout.contains("? writes: undecided") && said.stdout.contains("the run was aborted"),
-            "{said:#?}"
-        );
+        assert_prints_findings(&said, &result);
         assert!(!said.stdout.contains('✓') && !said.stdout.contains("no violation"), "{said:#?}");
     }
     let page = read(&place, "holdfast-runs/mine-1/report.html");
-    assert!(page.contains("the run was aborted") && !page.contains('✓'), "{page}");
-    let result = result(&place, "mine-1");
+    assert!(page.contains(text(&writes["sentence"])) && !page.contains('✓'), "{page}");
     assert_eq!([&result["verdict"], &result["conclusion"]], ["failed", "undecided"]);
 }
 
@@ -302,7 +305,7 @@ fn files_of_jepsen_are_judged_at_a_level_and_from_a_first_value() {
 
 #[test]
 fn a_store_that_forgets_every_append_keeps_no_level() {
-    let (_, said) = run(&format!(
+    let (place, said) = run(&format!(
         r#"
 load:
 - name: lists
@@ -315,5 +318,8 @@ steps: [{{do: "exec store-0 -- sh -c 'grep -c append $HOLDFAST_MOUNT_DATA/asked 
 expect: [{{always: lists, is: read-committed}}]
 "#
     ));
-    assert!(said.code == Some(1) && said.stdout.contains("✗ lists: ") && said.stdout.contains("lost"), "{said:#?}");
+    let result = result_of(&place, &said);
+    let lists = history(&result, "lists");
+    assert!(lists["conclusion"] == "wrong" && lists["strongestLevel"].is_null(), "{said:#?}");
+    assert!(list(&lists["anomalies"]).contains(&"lost write".into()), "{lists}");
 }

@@ -53,7 +53,7 @@ fn a_pod_that_never_becomes_ready_leaves_the_log_of_each_container_and_why_it_en
     let store = STORE.replace("echo $POD_NAME says $((6 * 7))", crashing).replace("test ! -e", "false && test ! -e");
     place.file("mine.yaml", &format!("{store}ready: 15s\nsteps: [{{do: get pods}}]"));
     let said = alone(&place, "experiment run mine.yaml --keep-volumes=never");
-    assert!(said.code == Some(1) && said.stderr.contains("the run has waited 15s"), "{said:#?}");
+    assert!(said.code == Some(1) && said.stderr.contains("waited 15s"), "{said:#?}");
     let result = result(&place, "mine-1");
     for (index, log) in result["logs"].as_array().unwrap().iter().enumerate() {
         let text = read(&place, &format!("holdfast-runs/mine-1/{}", log["file"].as_str().unwrap()));
@@ -89,7 +89,7 @@ fn a_run_that_is_killed_leaves_no_cluster_and_no_earlier_results() {
     run.kill().unwrap();
     run.wait_in_time().unwrap();
     assert!(eventually(PATIENCE, || names_in(&place) == ["long.yaml", "results.xml"]), "{:?}", names_in(&place));
-    assert!(read(&place, "results.xml").contains("holdfast was killed before the run had a result"));
+    assert!(read(&place, "results.xml").contains("holdfast was killed"));
 }
 
 #[test]

@@ -22,6 +22,7 @@ mod past;
 mod pod_faults;
 mod power_loss;
 mod releases;
+mod results;
 mod runs;
 mod search;
 mod secrecy;

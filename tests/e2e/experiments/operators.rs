@@ -1,7 +1,8 @@
 //! Scenarios with custom objects, and what their reports say of operators.
 
 use super::histories::run;
-use super::outcomes::has_verdict;
+use super::outcomes::{Verdict, has_verdict};
+use super::results::{marks, mentions, result_of};
 use super::*;
 
 const STORES: &str = "
@@ -28,11 +29,6 @@ rest: 0s
 
 fn texts<'a>(list: &'a Value, field: &str) -> Vec<&'a str> {
     list.as_array().expect("a list").iter().filter_map(|one| one[field].as_str()).collect()
-}
-
-/// The mark of each expectation.
-pub(super) fn marks(said: &Said) -> String {
-    said.stdout.lines().filter_map(|line| line.chars().next()).filter(|mark| "✓✗?".contains(*mark)).collect()
 }
 
 /// The texts of the bars in the first lane of a group.
@@ -64,17 +60,15 @@ expect:
 "#;
     place.file("mine.yaml", &format!("{STORES}{steps}"));
     let said = alone(&place, "experiment run mine.yaml");
-    assert_eq!(marks(&said), "✓✓✓✓✓✓✓✗??✓", "{said:#?}");
-    assert!(said.stdout.contains("configmap/settings has met it alone"), "{said:#?}");
-    assert!(
-        said.stdout.contains("no object has ever had a field at that path") && said.stdout.contains("(it is 5)"),
-        "{said:#?}"
-    );
+    let result = result_of(&place, &said);
+    assert_eq!(marks(&result), "✓✓✓✓✓✓✓✗??✓", "{said:#?}");
+    for parts in [&["configmap/settings", "alone"][..], &["no object", "that path"], &["(it is 5)"]] {
+        assert!(mentions(&result["expectations"], parts), "{parts:?}: {said:#?}");
+    }
 
-    let result = result(&place, "mine-1");
     assert_eq!(bars(&result, "Custom objects"), ["no status", "QuorumMissing", "Serving"]);
-    let told = "A person changes store.example.com/orders: status.state QuorumMissing → Serving.";
-    assert!(texts(&result["story"], "text").contains(&told), "{}", result["story"]);
+    let told = ["person", "store.example.com/orders", "status.state QuorumMissing → Serving"];
+    assert!(mentions(&result["story"], &told), "{}", result["story"]);
     let page = read(&place, "holdfast-runs/mine-1/report.html");
     let changed = page.split("Changed object</th>").nth(1).and_then(|rest| rest.split("</table>").next()).unwrap();
     assert!(changed.contains("spec.size 3 → 5"), "{changed}");
@@ -106,11 +100,12 @@ expect:
     place.file("other.yaml", "{apiVersion: example.com/v1, kind: Store, metadata: {name: other}}");
     place.file("mine.yaml", &format!("{STORES}{steps}"));
     let said = alone(&place, "experiment run mine.yaml");
-    assert_eq!(marks(&said), "✗✓✓✗✗✓", "{said:#?}");
-    for words in ["the condition was true before it", "in which the condition was of an earlier generation"] {
-        assert!(said.stdout.contains(words), "{said:#?}");
+    let result = result_of(&place, &said);
+    assert_eq!(marks(&result), "✗✓✓✗✗✓", "{said:#?}");
+    for reason in ["true before it", "earlier generation"] {
+        assert!(mentions(&result["expectations"], &[reason]), "{reason}: {said:#?}");
     }
-    let story = texts(&result(&place, "mine-1")["story"], "text").join("\n");
+    let story = texts(&result["story"], "text").join("\n");
     assert!(story.contains("Holdfast deleted its pod"), "{story}");
     assert_eq!(story.matches("deletes store.example.com/orders").count(), 1, "{story}");
     assert!(story.contains("changes store.example.com/orders: metadata.finalizers"), "{story}");
@@ -144,17 +139,16 @@ steps:
 #[test]
 #[ignore = "needs python3 and user namespaces"]
 fn the_report_names_the_operator_that_has_force_deleted_a_held_pod() {
-    let place = has_verdict("hasty-operator", 1, "two copies of orders-0");
+    let place = has_verdict("hasty-operator", Verdict::Unexpected);
     let result = result(&place, "hasty-operator-1");
-    assert_eq!(result["holds"][0]["exit"], "the account store-operator force-deleted it");
+    assert!(result["measures"]["twoCopiesMs"].as_u64() > Some(0), "{}", result["measures"]);
+    assert!(mentions(&result["headline"], &["copies of orders-0"]), "{}", result["headline"]);
+    assert!(mentions(&result["holds"][0]["exit"], &["store-operator force-deleted"]), "{}", result["holds"]);
     let story = texts(&result["story"], "text").join("\n");
-    assert!(
-        story.contains("The account store-operator force-deletes orders-0") && !story.contains("person"),
-        "{story}"
-    );
+    assert!(story.contains("store-operator force-deletes orders-0") && !story.contains("person"), "{story}");
     let writes = bars(&result, "Writes of accounts");
     assert!(
-        writes.contains(&"the account store-operator force-deletes pod/orders-0") && writes.len() < 10,
+        writes.iter().any(|write| write.ends_with("store-operator force-deletes pod/orders-0")) && writes.len() < 10,
         "{writes:?}"
     );
     // The lane begins a little before the first step, when the store may still be starting.
@@ -165,13 +159,14 @@ fn the_report_names_the_operator_that_has_force_deleted_a_held_pod() {
     assert!(page.contains("<details class=own>") && page.contains("def reconcile(store)"));
     let programs = texts(&result["logs"], "program");
     assert!(programs.iter().any(|path| path.starts_with("/usr/bin/python3")), "{programs:?}");
-    has_verdict("hasty-operator --with force=no", 0, "✓ The database never runs twice.");
+    let patient = has_verdict("hasty-operator --with force=no", Verdict::Passed);
+    assert_eq!(super::result(&patient, "hasty-operator-1")["measures"]["twoCopiesMs"], 0);
 }
 
 #[test]
 #[ignore = "needs python3 and user namespaces"]
 fn a_kept_run_has_the_requests_of_its_operator() {
-    let place = has_verdict("buggy-operator", 0, "");
+    let place = has_verdict("buggy-operator", Verdict::Passed);
     let said = alone(&place, "experiment requests --run last");
     let first: Vec<&str> = said.stdout.lines().nth(1).unwrap_or_default().split_whitespace().collect();
     assert_eq!(

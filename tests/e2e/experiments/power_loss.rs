@@ -53,10 +53,7 @@ fn a_power_loss_is_refused_for_a_node_with_a_directory_as_a_volume() {
     let cluster = Cluster::up_with(&SMALL);
     apply_idle_web(&cluster, 1, "standard");
     let refusal = cluster.refused(&["fault", "power-loss", "n1"]);
-    assert!(
-        refusal.contains("would keep its unsynced data") && refusal.contains("storageClassName: fuse"),
-        "{refusal}"
-    );
+    assert!(refusal.contains("unsynced data") && refusal.contains("storageClassName: fuse"), "{refusal}");
     ok_in_volume(&cluster, "web-0", "true");
 }
 
@@ -77,7 +74,7 @@ fn a_power_loss_is_refused_for_a_node_whose_data_is_in_a_host_path() {
 fn a_power_loss_is_refused_for_a_server_and_at_an_operation_of_no_volume() {
     let cluster = Cluster::prepared(&SMALL).of_ordinary_user();
     cluster.up_again();
-    assert!(cluster.refused(&["fault", "power-loss", "n1", "--after=sync"]).contains("needs a node with a volume"));
+    assert!(cluster.refused(&["fault", "power-loss", "n1", "--after=sync"]).contains("with a volume"));
     assert!(cluster.refused(&["fault", "power-loss", "s1"]).contains("expected a node"));
     assert_eq!(active_faults(&cluster), [""; 0]);
 }

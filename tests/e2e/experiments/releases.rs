@@ -2,6 +2,7 @@
 
 use super::application::{FLAGS, SERVER, front, place_with, redis};
 use super::check::rows;
+use super::results::{can_stop, found, mentions, table_of};
 use super::*;
 
 /// Checks one event of a Redis whose pods have these further fields, beside further objects.
@@ -24,8 +25,10 @@ fn policy(ingress: &str) -> String {
 fn the_application_is_the_peer_that_a_policy_admits() {
     let peer = "{namespaceSelector: {matchLabels: {team: shop}}, podSelector: {matchLabels: {db-client: 'true'}}}";
     let (place, said) = check("", &policy(&format!("{{from: [{peer}]}}")), "");
-    assert!(said.code == Some(0) && said.stdout.contains("db-client=true"), "{said:#?}");
-    assert_eq!(result(&place, "db-check-1")["rows"][0]["applicationOutage"]["hasEnded"], true);
+    let table = table_of(&place, &said);
+    assert!(said.code == Some(0) && found(&table, "client").0.contains("db-client=true"), "{said:#?}");
+    assert!(mentions(&table["notes"], &["db-client=true"]), "{said:#?}");
+    assert_eq!(table["rows"][0]["applicationOutage"]["hasEnded"], true);
     let said = alone(&place, "experiment run holdfast-runs/db-check-1/delete-pod.yaml");
     assert_eq!(said.code, Some(0), "{said:#?}");
 }
@@ -79,8 +82,11 @@ fn an_object_that_kubernetes_refuses_or_changes_makes_the_check_undecided() {
 ---
 {apiVersion: autoscaling/v2, kind: HorizontalPodAutoscaler, metadata: {name: db},
         spec: {minReplicas: 2, maxReplicas: 3, scaleTargetRef: {apiVersion: apps/v1, kind: StatefulSet, name: db}}}";
-    let (_, said) = check("", objects, "");
-    let is_named = ["policy/v1beta1 is read as", "Kubernetes would refuse this", "change the replicas at once"]
-        .map(|text| said.stdout.contains(text));
-    assert!(said.code == Some(3) && is_named == [true; 3], "{said:#?}");
+    let (place, said) = check("", objects, "");
+    let table = table_of(&place, &said);
+    assert_eq!(table["conclusion"], "undecided", "{said:#?}");
+    for parts in [["policy/v1beta1", "read as"], ["targetPort", "would refuse"]] {
+        assert!(mentions(&table["notTried"], &parts), "{parts:?}: {said:#?}");
+    }
+    assert_eq!(can_stop(&table, &["HorizontalPodAutoscaler", "at once"]), Some(true), "{said:#?}");
 }

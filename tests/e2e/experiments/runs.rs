@@ -1,5 +1,6 @@
 //! Scenario files with loads, parameters and a steady state; random ones; and those that the simulator writes.
 
+use super::results::{marks, mentions, result_of};
 use super::*;
 use crate::console::Console;
 use crate::harness::{PATIENCE, SHORT_LEASE, SMALL, eventually};
@@ -81,9 +82,10 @@ fn a_cluster_that_is_not_steady_gives_no_verdict_and_gets_no_fault() {
     let text = "{servers: 1, nodes: 1, steady: [wait --for=condition=Ready=False node/n1 --timeout=200ms], steps: [{do: fault kill n1}]}";
     cluster.file("unsteady.yaml", text);
     let said = cluster.run(&["experiment", "run", "unsteady.yaml", "--times=2"]);
-    assert!(said.code == Some(1) && said.stderr.contains("2 of 2 runs failed"), "{said:#?}");
-    let result = result(&cluster, "unsteady-2");
-    assert_eq!((&result["verdict"], result["steps"].as_array().map(Vec::len)), (&"none".into(), Some(0)));
+    assert!(said.code == Some(1) && said.stderr.contains("2 of 2 runs"), "{said:#?}");
+    for result in ["unsteady-1", "unsteady-2"].map(|run| result(&cluster, run)) {
+        assert_eq!((&result["verdict"], result["steps"].as_array().map(Vec::len)), (&"none".into(), Some(0)));
+    }
 }
 
 #[test]
@@ -257,7 +259,9 @@ fn a_fault_that_the_launcher_refuses_leaves_no_hint_and_no_verdict_on_the_end() 
     place.file("early.yaml", scenario);
     let said = alone(&place, "experiment run early.yaml");
     assert!(said.stderr.contains("n1 is not paused") && !said.stderr.contains("hint:"), "{said:#?}");
-    assert!(said.code == Some(3) && said.stdout.contains("? undecided: the run was aborted"), "{said:#?}");
+    let result = result_of(&place, &said);
+    assert!(result["conclusion"] == "undecided" && marks(&result) == "?", "{said:#?}");
+    assert!(mentions(&result["expectations"][0]["seen"], &["aborted"]), "{said:#?}");
 }
 
 /// A shell passes `<(command)` as such a file.

@@ -7,6 +7,8 @@ use std::process::Stdio;
 use rustix::process::{Pid, Signal, kill_process};
 use time_limit::ChildInTime as _;
 
+use super::outcomes::{Verdict, assert_verdict};
+use super::results::{failures, history, junit_cases, list, mentions, result_of};
 use super::*;
 use crate::harness::{PATIENCE, eventually};
 
@@ -29,9 +31,27 @@ pub(super) fn place_with(scenario: &str) -> Cluster {
     place
 }
 
-fn kept_runs(place: &Cluster) -> Vec<String> {
+/// The names of the kept runs, in order.
+pub(super) fn kept_runs(place: &Cluster) -> Vec<String> {
     let entries = std::fs::read_dir(place.working_dir().join("holdfast-runs")).expect("it is there").flatten();
-    entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).filter(|name| name != ".gitignore").collect()
+    let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
+    let mut names: Vec<_> = names.filter(|name| name != ".gitignore").collect();
+    names.sort();
+    names
+}
+
+/// The faults and the conclusion of each episode in `a.xml`, such as `crash store-0: passed`.
+fn episodes(place: &Cluster) -> Vec<String> {
+    let episode = |(name, conclusion): (&str, &str)| {
+        Some(format!("{}: {conclusion}", name.strip_prefix("run ")?.split_once(": ")?.1))
+    };
+    junit_cases(&read(place, "a.xml")).into_iter().filter_map(episode).collect()
+}
+
+/// Checks that one line of the output has all of these parts.
+#[track_caller]
+fn assert_has_line(said: &Said, parts: &[&str]) {
+    assert!(said.stdout.lines().any(|line| parts.iter().all(|part| line.contains(part))), "{parts:?}: {said:#?}");
 }
 
 /// A store that is empty after each start.
@@ -97,20 +117,21 @@ fn a_search_without_a_finding_says_what_it_has_covered_and_keeps_nothing() {
     let place = place_with(STORE);
     let said = alone(
         &place,
-        "experiment search mine.yaml --with repair=true --for 1s --faults 1 --longest 2s --limit crash=0,reset=0,partition=0,delete=0 --seed 1",
+        "experiment search mine.yaml --with repair=true --for 1s --faults 1 --longest 2s --limit crash=0,reset=0,partition=0,delete=0 --seed 1 --junit a.xml",
     );
     assert_eq!(said.code, Some(0), "{said:#?}");
-    for part in [
-        "left out: power-loss, slow-volume (needs a claim",
-        "left out: bridge, ring (too few",
-        "1 judged, 0 undecided",
-        "FIRST   OTHER PODS",
-        "not covered: split, delay, rollout, drain, restart (not tried",
+    assert!(matches!(&episodes(&place)[..], [only] if only.ends_with(": passed")), "{said:#?}");
+    for parts in [
+        ["left out: power-loss, slow-volume (", "claim"],
+        ["left out: bridge, ring (", "too few"],
+        ["1 judged", "0 undecided"],
+        ["FIRST", "OTHER PODS"],
+        ["not covered: split, delay, rollout, drain, restart (", "not tried"],
     ] {
-        assert!(said.stdout.contains(part), "{part}: {said:#?}");
+        assert_has_line(&said, &parts);
     }
     assert!(said.stdout.split("OTHER PODS").nth(1).unwrap().contains('1'), "{said:#?}");
-    assert_eq!((names_in(&place).len(), kept_runs(&place).len()), (2, 0));
+    assert_eq!((names_in(&place).len(), kept_runs(&place).len()), (3, 0));
 }
 
 #[test]
@@ -121,13 +142,9 @@ fn operations_that_would_lose_a_pod_or_replace_none_are_left_out() {
     let store = STORE.replace("replicas: 2", "replicas: 2\n    updateStrategy: {type: OnDelete}");
     let place = place_with(&store.replace("pick:", &format!("{bare}\npick:")));
     let said = alone(&place, "experiment search mine.yaml --with repair=true --for 1s --longest 1s");
-    for part in [
-        "left out: drain, restart (nothing would replace a bare pod)",
-        "left out: rollout (needs ready pods of a Deployment, or of a set without OnDelete)",
-        "left out: torn, fail-sync, damage, scale, volume-loss (not named in `experiment search --kinds`)",
-    ] {
-        assert!(said.stdout.contains(part), "{part}: {said:#?}");
-    }
+    assert_has_line(&said, &["left out: drain, restart (", "bare pod"]);
+    assert_has_line(&said, &["left out: rollout (", "OnDelete"]);
+    assert_has_line(&said, &["left out: torn, fail-sync, damage, scale, volume-loss (", "--kinds"]);
 }
 
 #[test]
@@ -138,15 +155,11 @@ fn a_search_spares_the_files_of_other_pods_and_names_the_actions_that_it_has_not
     let said = alone(
         &place,
         "experiment search mine.yaml -l statefulset.kubernetes.io/pod-name=store-0 --for 1s \
-         --limit partition=0,crash=0,delete=0,pause=0,rollout=0",
+         --limit partition=0,crash=0,delete=0,pause=0,rollout=0 --junit a.xml",
     );
-    for part in [
-        "left out: drain, restart (not named in `experiment search --kinds`, and other pods without claims",
-        "action tidy. Passed",
-        "not covered: action wipe (not tried",
-    ] {
-        assert!(said.stdout.contains(part), "{part}: {said:#?}");
-    }
+    assert!(episodes(&place).contains(&"action tidy: passed".to_owned()), "{said:#?}");
+    assert_has_line(&said, &["left out: drain, restart (", "--kinds", "without claims"]);
+    assert_has_line(&said, &["not covered: action wipe (", "not tried"]);
 }
 
 #[test]
@@ -183,7 +196,7 @@ fn a_search_is_undecided_if_its_runs_are() {
         .replace("touch numbers", "[ -e $POD_NAME.lock ] && touch frozen; touch numbers")
         .replace("read: cat", "read: test ! -e /data/frozen && cat")
         .replace("replicas: 2", "replicas: 1");
-    is_undecided(&broken, "most of its runs were undecided");
+    is_undecided(&broken, "most of its runs");
 }
 
 #[test]
@@ -214,8 +227,9 @@ fn is_undecided(scenario: &str, reason: &str) {
 fn a_search_finds_data_that_goes_with_its_pod() {
     let store = STORE.replace("hostPath: {path: /store, type: DirectoryOrCreate}", "emptyDir: {}");
     let place = place_with(&store.replace("replicas: 2", "replicas: 1").replace("settle: 6s", "settle: 2s"));
-    let said = alone(&place, "experiment search mine.yaml --repeats 0");
-    assert!(said.code == Some(1) && said.stdout.contains("crash store-0. Passed"), "{said:#?}");
+    let said = alone(&place, "experiment search mine.yaml --repeats 0 --junit a.xml");
+    assert_verdict(&place, &said, Verdict::Lost);
+    assert!(episodes(&place).contains(&"crash store-0: passed".to_owned()), "{said:#?}");
     assert!(said.stdout.contains("(confirming") && !said.stdout.contains("(repeating"), "{said:#?}");
     assert!(read(&place, "mine-found.yaml").contains("steps:\n- {at: 2s, do: delete pod store-0}\nrepeat: {failed: "));
 }
@@ -226,7 +240,9 @@ fn a_search_finds_a_program_that_ends_some_seconds_after_each_restart() {
     let store = STORE.replace("touch numbers", "[ -e $POD_NAME.lock ] && { sleep 4; exit 7; }; touch numbers");
     let place = place_with(&(store.replace("replicas: 2", "replicas: 1").replace("rest: 1s", "ready: 25s")));
     let said = alone(&place, "experiment search mine.yaml --kinds crash --for 1s --repeats 0");
-    assert!(said.code == Some(1) && said.stdout.contains("last exited with code 7"), "{said:#?}");
+    let result = result_of(&place, &said);
+    assert_eq!(failures(&result), ["no-recovery"], "{said:#?}");
+    assert!(list(&result["expectations"]).iter().any(|one| mentions(&one["details"], &["code 7"])), "{said:#?}");
 }
 
 #[test]
@@ -256,7 +272,7 @@ fn an_interrupted_shrinking_keeps_its_best_result_and_nothing_else() {
 
 #[test]
 fn a_scenario_that_passes_or_fails_without_its_steps_is_not_shrunk() {
-    for (holds, code, words) in [(0, 0, "nothing to shrink"), (1, 1, "also missed without any step")] {
+    for (holds, code, words) in [(0, 0, "nothing to shrink"), (1, 1, "without any step")] {
         let steps = "steps: [{do: fault delay n1 1ms}]";
         let place = place_with(&format!(
             "cluster: {{servers: 1, nodes: 1}}\n{steps}\nexpect: [{{end: holds = {holds}}}]\nrest: 0s"
@@ -271,12 +287,12 @@ fn a_scenario_that_passes_or_fails_without_its_steps_is_not_shrunk() {
 fn a_search_that_cannot_work_is_refused_before_it_starts() {
     let with_file = STORE.replace("apply:\n", "apply:\n- web.yaml\n");
     for (scenario, flags, reason) in [
-        (PADDED, "", "needs a load with a `model`"),
+        (PADDED, "", "`model`"),
         (&STORE.replace("cluster:", "#"), "", "expected `cluster`"),
-        (STORE, "--save mine.yaml", "it is the scenario itself"),
-        (&with_file, "--save web.yaml", "is not a scenario that holdfast has saved"),
+        (STORE, "--save mine.yaml", "scenario itself"),
+        (&with_file, "--save web.yaml", "is not a scenario"),
         (STORE, "--save absent/a.yaml", "cannot be written"),
-        (&with_file, "--save other/a.yaml", "must be beside the scenario"),
+        (&with_file, "--save other/a.yaml", "beside the scenario"),
         (&STORE.replace("$VALUE", "$(VALUE)"), "", "add: a shell would run $(VALUE)"),
         (STORE, "--with absent=1", "no such parameter"),
         (STORE, "--limit crash", "such as power-loss=1"),
@@ -322,11 +338,9 @@ rest: 0s
 fn a_fault_of_a_port_that_no_packet_has_leaves_a_history_undecided() {
     // The only packet leaves the pod, so it meets one of two rounds.
     let inbound = "- {do: fault partition pod/store-0 --port 7000 --one-way in}";
-    for (port, second_fault, code, words) in [
-        ("7000 --every 1s --times 2", "", 0, "writes are kept"),
-        ("7001", "", 3, "port 7001 has hit no packet"),
-        ("7000", inbound, 3, "port 7000 has hit no packet"),
-    ] {
+    for (port, second_fault, idle_port) in
+        [("7000 --every 1s --times 2", "", None), ("7001", "", Some(7001)), ("7000", inbound, Some(7000))]
+    {
         let steps = format!(
             "steps:
 - {{do: fault partition pod/store-0 --port {port}}}
@@ -337,6 +351,14 @@ fn a_fault_of_a_port_that_no_packet_has_leaves_a_history_undecided() {
             "image: busybox\n          env: [{name: HOST_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}]";
         let place = place_with(&STORE.replace("# No steps.", &steps).replace("image: busybox", host_ip));
         let said = alone(&place, "experiment run mine.yaml");
-        assert!(said.code == Some(code) && said.stdout.contains(words), "{said:#?}");
+        let Some(idle_port) = idle_port else {
+            assert_verdict(&place, &said, Verdict::Kept);
+            continue;
+        };
+        let result = result_of(&place, &said);
+        let fault = list(&result["evidence"][0]["faults"]).last().unwrap();
+        assert!(fault["effect"] == "noPacket" && fault["port"] == idle_port, "{fault}");
+        let verdict = history(&result, result["evidence"][0]["load"].as_str().unwrap());
+        assert!(said.code == Some(3) && mentions(&verdict["sentence"], &[&format!("port {idle_port}")]), "{said:#?}");
     }
 }

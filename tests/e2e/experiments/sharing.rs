@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use super::outcomes::{Verdict, assert_verdict};
+use super::results::blamed;
 use super::*;
 
 const PASSWORD: &str = "p@ss w\"0rd/<1>";
@@ -82,10 +84,12 @@ fn an_archive_has_no_secret_no_volume_and_no_path_and_repeats_its_run() {
     place
         .file("mine.yaml", &SCENARIO.replace("PASSWORD", PASSWORD).replace("MANIFESTS", &format!("{own_dir}/db.yaml")));
     let first = alone(&place, "experiment run mine.yaml --with word=given-word");
-    assert!(first.stdout.contains("The first lost value is 1, written by db-0"), "{first:#?}");
-    assert!(
-        alone(&place, "experiment share mine --public name").stderr.contains("no Secret of this run has such a key")
-    );
+    let loses_first_value = |said: &Said| {
+        assert_verdict(&place, said, Verdict::Lost);
+        assert_eq!(blamed(&place, said, "w")[0], (1, "db-0".to_owned()), "{said:#?}");
+    };
+    loses_first_value(&first);
+    assert!(alone(&place, "experiment share mine --public name").stderr.contains("such a key"));
     let shared = alone(&place, "experiment share mine --public username");
     assert_eq!((shared.code, shared.stdout.as_str()), (Some(0), "mine-1.tar.gz\n"), "{shared:#?}");
 
@@ -99,11 +103,13 @@ fn an_archive_has_no_secret_no_volume_and_no_path_and_repeats_its_run() {
     let log = serde_json::from_str::<Value>(&read(&place, "mine-1/result.json")).unwrap()["logs"][0]["file"].take();
     assert!(read(&place, &format!("mine-1/{}", log.as_str().unwrap())).contains("keeper ‹hidden›"));
     let history = alone(&place, "experiment judge --history mine-1/data/history-w.jsonl --model set");
-    assert!(history.stdout.contains("The first lost value is 1, written by db-0"), "{history:#?}");
+    assert!(
+        history.code == Some(1) && ["lost value is 1,", "by db-0"].iter().all(|part| history.stdout.contains(part)),
+        "{history:#?}"
+    );
 
     std::fs::remove_file(place.working_dir().join("db.yaml")).unwrap();
-    let again = repeat(&place, "mine-1");
-    assert!(again.code == Some(1) && again.stdout.contains("The first lost value is 1, written by db-0"), "{again:#?}");
+    loses_first_value(&repeat(&place, "mine-1"));
 }
 
 #[test]

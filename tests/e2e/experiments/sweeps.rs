@@ -94,7 +94,7 @@ rest: 1s";
         let report = run["report"].as_str().unwrap();
         assert!(read(&place, "holdfast-runs/own-sweep-1/report.html").contains(report));
         let page = read(&place, &format!("holdfast-runs/own-sweep-1/{report}"));
-        assert!(page.contains("Passed") && page.contains("href='../../../report.html'"));
+        assert!(page.contains("class='verdict good'") && page.contains("href='../../../report.html'"));
         assert_eq!(report.matches('/').count(), 3);
     }
 }

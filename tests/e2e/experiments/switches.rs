@@ -6,6 +6,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use time_limit::ChildInTime as _;
 
+use super::results::{failures, history, is_not_linearizable, list, mark, mentions, result_of};
 use super::*;
 use crate::harness::{PATIENCE, eventually};
 use crate::needs;
@@ -64,9 +65,9 @@ fn run(switches: &str, parameters: &[&str], lines: &[&str]) -> Run {
     let place = place_with_store(&format!("steps:\n{}\n", lines.join("\n")));
     let said =
         alone(&place, &format!("experiment run mine.yaml --with 'switches={switches}' {}", parameters.join(" ")));
+    let result = result_of(&place, &said);
     // A failed step would make any run undecided.
-    assert!(said.stdout.contains(" w: ") && !said.stdout.contains("the run was aborted"), "{said:#?}");
-    let result = result(&place, "mine-1");
+    assert!(result["failure"].is_null() && result["conclusion"] != "notStarted", "{said:#?}");
     Run { place, said, result }
 }
 
@@ -74,19 +75,51 @@ impl Run {
     #[track_caller]
     fn concludes(&self, conclusion: &str) {
         assert_eq!(self.result["conclusion"], conclusion, "{:#?}", self.said);
-        assert_eq!(self.said.code, Some(exit_code_of_run(&self.result)), "{:#?}", self.said);
     }
 
-    /// One line of the output has all of these parts.
+    /// The verdict on the history has this conclusion. Returns it.
     #[track_caller]
-    fn prints(&self, parts: &[&str]) {
-        let has_parts = |line: &str| parts.iter().all(|part| line.contains(part));
-        assert!(self.said.stdout.lines().any(has_parts), "{parts:?}: {:#?}", self.said);
+    fn history_is(&self, conclusion: &str) -> &Value {
+        let history = history(&self.result, "w");
+        assert_eq!(history["conclusion"], conclusion, "{:#?}", self.said);
+        history
+    }
+
+    #[track_caller]
+    fn is_not_linearizable(&self) {
+        self.concludes("wrong");
+        assert!(is_not_linearizable(self.history_is("wrong")), "{:#?}", self.said);
+    }
+
+    /// The history is right, but has a gap with this part.
+    #[track_caller]
+    fn does_not_cover(&self, part: &str) {
+        assert!(mentions(&self.history_is("right")["evidence"], &["not covered:", part]), "{part}: {:#?}", self.said);
+    }
+
+    /// The finding of [`RECOVERS`].
+    #[track_caller]
+    fn recovery(&self) -> &Value {
+        let mut findings = list(&self.result["expectations"]).iter();
+        findings.find(|finding| mentions(&finding["place"], &["expect[0]"])).expect("the scenario expects it")
+    }
+
+    #[track_caller]
+    fn recovers(&self) {
+        assert_eq!(mark(self.recovery()), '✓', "{:#?}", self.said);
+    }
+
+    /// The reason has all of these parts.
+    #[track_caller]
+    fn does_not_recover(&self, parts: &[&str]) {
+        assert!(failures(&self.result).contains(&"no-recovery"), "{:#?}", self.said);
+        assert!(mentions(&self.recovery()["seen"], parts), "{parts:?}: {:#?}", self.said);
     }
 
     #[track_caller]
     fn passes_with_full_evidence(&self) {
         self.concludes("passed");
+        self.history_is("right");
         assert!(!self.said.stdout.contains("not covered:"), "{:#?}", self.said);
         assert!(!self.said.stderr.contains("exited unexpectedly"), "{:#?}", self.said);
         for pod in ["store-0", "store-1"] {
@@ -137,7 +170,7 @@ fn a_rollout_counts_as_a_fault() {
 fn a_replica_that_no_client_reaches_is_not_covered() {
     let run = run("honest", &[BEHIND_A_SERVICE], &["- do: fault pause pod/store-0 --for 2s"]);
     run.concludes("passed");
-    run.prints(&["not covered:", "store-1"]);
+    run.does_not_cover("store-1");
     run.has_fault("pause", "ranProcess");
 }
 
@@ -146,7 +179,7 @@ fn a_replica_that_no_client_reaches_is_not_covered() {
 fn a_partition_of_an_idle_link_is_not_covered() {
     let run = run("honest", &[], &["- do: fault partition pod/store-0 --from 'pods with app=client'", AWAIT_WRITES]);
     run.concludes("passed");
-    run.prints(&["not covered: the partition of line", "has hit no packet"]);
+    run.does_not_cover("no packet");
     run.has_fault("partition", "noPacket");
 }
 
@@ -171,7 +204,7 @@ fn a_store_that_starts_slower_than_settle_recovers_from_a_drain() {
     let lines = ["- do: drain {node} --timeout=60s", "pick: {node: node of pod/store-0}", RECOVERS];
     let run = run("starts-slowly", &[REGISTER, SHORT_SETTLE], &lines);
     run.passes_with_full_evidence();
-    run.prints(&["✓ the program recovers"]);
+    run.recovers();
     run.has_fault("drain", "endedProcess");
 }
 
@@ -180,7 +213,8 @@ fn a_store_that_starts_slower_than_settle_recovers_from_a_drain() {
 fn a_set_that_is_forgotten_with_its_pod_is_wrong() {
     let run = run("forgets", &[BEHIND_A_SERVICE, SHORT_SETTLE], &["- do: delete pod store-0", RECOVERS]);
     run.concludes("wrong");
-    run.prints(&["✗ w: ", "lost"]);
+    run.history_is("wrong");
+    assert_eq!(failures(&run.result), ["lost-writes"], "{:#?}", run.said);
     run.has_fault("delete", "endedProcess");
 }
 
@@ -188,8 +222,7 @@ fn a_set_that_is_forgotten_with_its_pod_is_wrong() {
 #[ignore = "needs python3 and user namespaces"]
 fn clients_in_another_pod_find_a_register_that_a_crash_has_emptied() {
     let run = run("forgets", &[IN_ANOTHER_POD, REGISTER], &[AWAIT_WRITES, "- do: fault crash pod/store-0"]);
-    run.concludes("wrong");
-    run.prints(&["✗ w: not linearizable"]);
+    run.is_not_linearizable();
 }
 
 #[test]
@@ -197,9 +230,10 @@ fn clients_in_another_pod_find_a_register_that_a_crash_has_emptied() {
 fn a_replica_that_never_starts_again_refutes_recovers() {
     let run = run("never-starts-again", &[SHORT_READY, SHORT_SETTLE], &["- do: fault crash pod/store-1", RECOVERS]);
     run.concludes("wrong");
-    run.prints(&["✗ it does not recover: store-1 keeps exiting"]);
-    run.prints(&["exited with code 7"]);
-    run.prints(&["the log is corrupt"]);
+    run.does_not_recover(&["store-1 keeps exiting"]);
+    for part in ["code 7", "the log is corrupt"] {
+        assert!(mentions(&run.recovery()["details"], &[part]), "{part}: {:#?}", run.said);
+    }
 }
 
 #[test]
@@ -207,7 +241,7 @@ fn a_replica_that_never_starts_again_refutes_recovers() {
 fn a_replica_that_never_starts_again_is_not_covered_without_recovers() {
     let run = run("never-starts-again", &[SHORT_SETTLE], &["- do: fault crash pod/store-1", AWAIT_WRITES]);
     run.concludes("passed");
-    run.prints(&["not covered:", "store-1"]);
+    run.does_not_cover("store-1");
     run.has_pod("store-1", "hasAnswered", true);
     run.has_pod("store-1", "isBack", false);
     run.has_pod("store-1", "isRead", false);
@@ -219,7 +253,7 @@ fn a_store_that_stops_working_within_the_rest_refutes_recovers() {
     let lines = ["- do: fault crash pod/store-0", RECOVERS];
     let run = run("works-briefly", &[SHORT_READY, SHORT_SETTLE, "--with rest=10s"], &lines);
     run.concludes("wrong");
-    run.prints(&["✗ it does not recover: the clients in store-0 get no response"]);
+    run.does_not_recover(&["in store-0", "no response"]);
 }
 
 #[test]
@@ -228,7 +262,7 @@ fn a_slow_load_recovers_after_a_rest_that_is_longer_than_ready() {
     let lines = ["- do: fault pause pod/store-0 --for 1s", RECOVERS];
     let run =
         run("honest", &[BEHIND_A_SERVICE, SHORT_READY, "--with settle=23s --with rest=25s --with every=8s"], &lines);
-    run.prints(&["✓ the program recovers"]);
+    run.recovers();
 }
 
 #[test]
@@ -236,7 +270,7 @@ fn a_slow_load_recovers_after_a_rest_that_is_longer_than_ready() {
 fn a_new_pod_whose_clients_never_get_an_answer_is_not_back() {
     let lines = ["- do: delete service primary", "- do: delete pods -l app=client", RECOVERS];
     let run = run("honest", &[BEHIND_A_SERVICE, SHORT_READY, SHORT_SETTLE], &lines);
-    run.prints(&["✗ it does not recover: the clients in client-", "get no response"]);
+    run.does_not_recover(&["in client-", "no response"]);
 }
 
 #[test]
@@ -245,7 +279,7 @@ fn a_store_is_not_accused_if_its_clients_are_gone() {
     let lines = ["- do: scale deployment client --replicas=0", "- do: fault crash pod/store-0", RECOVERS];
     let run = run("honest", &[IN_ANOTHER_POD, SHORT_READY, SHORT_SETTLE, "--with rest=3s"], &lines);
     run.concludes("undecided");
-    run.prints(&["✓ the program recovers"]);
+    run.recovers();
 }
 
 #[test]
@@ -255,7 +289,9 @@ fn a_crash_of_a_pod_that_only_runs_commands_is_not_covered() {
     let nameless = include_str!("switches.py").replace("response[\"server\"]", "_");
     place.file("program.json", &program(&nameless));
     let said = alone(&place, &format!("experiment run mine.yaml {IN_ANOTHER_POD}"));
-    assert!(said.stdout.contains("not covered: no fault touched a pod with the data"), "{said:#?}");
+    let run = Run { result: result_of(&place, &said), place, said };
+    run.has_fault("crash", "endedProcess");
+    run.does_not_cover("no fault touched");
 }
 
 #[test]
@@ -268,7 +304,7 @@ fn a_pod_whose_first_probe_comes_late_has_to_recover_too() {
         RECOVERS,
     ];
     let run = run("honest", &[SHORT_READY], &lines);
-    run.prints(&["✗ it does not recover: late is not ready"]);
+    run.does_not_recover(&["late is not ready"]);
 }
 
 #[test]
@@ -277,7 +313,7 @@ fn values_that_only_an_unread_primary_has_are_not_lost() {
     let lines = ["- do: fault partition pod/store-1", AWAIT_WRITES, "- do: fault crash pod/store-0"];
     let run = run("never-starts-again", &[SHORT_SETTLE], &lines);
     run.concludes("undecided");
-    run.prints(&["? w: undecided"]);
+    run.history_is("undecided");
     run.has_pod("store-0", "isRead", false);
     run.has_pod("store-1", "isRead", true);
 }
@@ -287,7 +323,7 @@ fn values_that_only_an_unread_primary_has_are_not_lost() {
 fn a_replica_that_stays_behind_is_undecided() {
     let run = run("stays-behind", &[SHORT_SETTLE], &["- do: fault reset pod/store-1", AWAIT_WRITES]);
     run.concludes("undecided");
-    run.prints(&["? w: undecided: the last reads disagree"]);
+    assert!(mentions(&run.history_is("undecided")["sentence"], &["disagree"]), "{:#?}", run.said);
     run.has_fault("reset", "brokeConnection");
 }
 
@@ -297,7 +333,7 @@ fn a_replica_that_keeps_a_hole_is_wrong() {
     let run =
         run("keeps-a-hole", &[SHORT_SETTLE], &["- do: fault reset pod/store-1", AWAIT_WRITES, AWAIT_REPLICA_READS]);
     run.concludes("wrong");
-    run.prints(&["✗ w: "]);
+    run.history_is("wrong");
 }
 
 #[test]
@@ -305,8 +341,7 @@ fn a_replica_that_keeps_a_hole_is_wrong() {
 fn stale_reads_in_a_partition_are_wrong() {
     let lines = ["- do: fault partition pod/store-1", AWAIT_WRITES, AWAIT_REPLICA_READS];
     let run = run("reads-stale", &[REGISTER], &lines);
-    run.concludes("wrong");
-    run.prints(&["✗ w: not linearizable"]);
+    run.is_not_linearizable();
 }
 
 #[test]
@@ -328,6 +363,8 @@ fn a_search_finds_a_store_that_never_starts_again() {
     }
     let code = search.wait_in_time().unwrap().code();
     let output = read(&place, "output");
-    assert!(is_in_time && code == Some(1) && output.contains("✗ it does not recover"), "{code:?}: {output}");
+    assert!(is_in_time && code == Some(1), "{code:?}: {output}");
+    let said = Said { code, stdout: output.clone(), stderr: output.clone() };
+    assert!(failures(&result_of(&place, &said)).contains(&"no-recovery"), "{output}");
     assert!(read(&place, "found.yaml").contains("recovers"), "{output}");
 }

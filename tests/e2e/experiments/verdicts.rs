@@ -1,6 +1,8 @@
 //! No run passes without something at stake, and a slow store has lost nothing.
 
 use super::histories::{FIRST_POD, STORE, run};
+use super::outcomes::{Verdict, assert_verdict};
+use super::results::{history, list, mentions, result_of};
 use super::*;
 
 /// A load on the file `values` of the first pod, with more fields.
@@ -15,11 +17,8 @@ fn a_fault_that_cannot_cut_pods_is_refused_before_anything_is_applied() {
     let place = Cluster::prepared(&[]);
     let store = STORE.replace("nodes: 2}", "nodes: 2, network: host}");
     for (rest, reason) in [
-        (
-            load(HONEST) + "steps: [{do: fault partition node of pod/store-0 --for 1s}]",
-            "would not affect their traffic",
-        ),
-        ("steps: [{do: fault partition pod/store-0 --for 1s}]".to_owned(), "this fault of a pod cannot work"),
+        (load(HONEST) + "steps: [{do: fault partition node of pod/store-0 --for 1s}]", "their traffic"),
+        ("steps: [{do: fault partition pod/store-0 --for 1s}]".to_owned(), "pod cannot work"),
     ] {
         place.file("mine.yaml", &format!("{store}{rest}"));
         let said = alone(&place, "experiment run mine.yaml --junit results.xml");
@@ -63,12 +62,12 @@ steps:
 - {{do: fault reset n1}}
 "#
     ));
-    for words in
-        ["? stuck: undecided: no write was acknowledged from the first fault on", "✓ w: ", "has touched no pod"]
-    {
-        assert!(said.code == Some(3) && said.stdout.contains(words), "{words}: {said:#?}");
-    }
-    let result = result(&place, "mine-1");
+    let result = result_of(&place, &said);
+    let [working, stuck] = ["w", "stuck"].map(|load| history(&result, load));
+    assert_eq!([&working["conclusion"], &stuck["conclusion"]], ["right", "undecided"], "{said:#?}");
+    assert!(mentions(&stuck["sentence"], &["no write", "first fault on"]), "{stuck}");
+    assert_eq!(result["evidence"][0]["faults"][0]["effect"], "noPod");
+    assert!(mentions(&working["evidence"], &["not covered:", "no pod"]), "{working}");
     let writes = |load: &str, when: &str| result["faults"][0]["acknowledged"][load][when]["writes"].as_u64().unwrap();
     assert!(writes("stuck", "before") > 0 && writes("w", "after") > 0, "{}", result["faults"]);
     assert_eq!(result["conclusion"], "undecided");
@@ -78,9 +77,12 @@ steps:
 fn a_store_that_shows_its_values_late_has_lost_none() {
     let late = "add: 'echo $(($(date +%s) + 4)) $VALUE >> $HOLDFAST_MOUNT_DATA/values', \
         read: 'while read -r due value; do [ $due -gt ${now:=$(date +%s)} ] || echo $value; done < $HOLDFAST_MOUNT_DATA/values'";
-    let (_place, said) =
+    let (place, said) =
         run(&(load(late) + "steps: [{do: exec store-0 -- sh -c 'grep 2$ $HOLDFAST_MOUNT_DATA/values', retry: 60s}]"));
-    assert!(said.code == Some(0) && said.stdout.contains("not covered: no fault was injected"), "{said:#?}");
+    assert_verdict(&place, &said, Verdict::Kept);
+    let result = result(&place, "mine-1");
+    assert!(list(&result["evidence"][0]["faults"]).is_empty(), "{said:#?}");
+    assert!(mentions(&history(&result, "w")["evidence"], &["not covered: no fault"]), "{said:#?}");
 }
 
 #[test]
@@ -116,12 +118,9 @@ steps:
     let first: Vec<_> =
         entries.iter().filter(|entry| entry["process"] == *last && entry["type"] == "ok").take(3).collect();
     assert!(first.len() == 3 && first.iter().all(|entry| entry["f"] == "read"), "{first:?} {said:#?}");
-    assert!(said.stdout.contains("✗ keys: not linearizable"), "{said:#?}");
+    assert_verdict(&place, &said, Verdict::NotLinearizable);
     let endings = result(&place, "mine-1")["endings"].take();
-    assert!(
-        endings[0]["reason"].as_str().unwrap().contains("a fault (the containers of pod/store-0 are killed)"),
-        "{endings}"
-    );
+    assert!(mentions(&endings[0]["reason"], &["a fault", "pod/store-0", "killed"]), "{endings}");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! `two-at-once` for pods of different names.
 
+use super::results::{marks, mentions, result_of};
 use super::{alone, read};
 use crate::harness::{Cluster, Said};
 use crate::writers::database;
@@ -25,6 +26,20 @@ rest: 1s
     (place, said)
 }
 
+/// Whether a run has failed because two pods wrote to one volume. Otherwise it must have passed.
+#[track_caller]
+fn has_two_writers(place: &Cluster, said: &Said) -> bool {
+    let result = result_of(place, said);
+    let has_overlap = result["measures"]["twoCopiesMs"].as_u64() > Some(0);
+    assert_eq!(
+        (said.code, marks(&result).as_str()),
+        if has_overlap { (Some(1), "✗") } else { (Some(0), "✓") },
+        "{said:#?}"
+    );
+    assert_eq!(mentions(&result["expectations"][0]["seen"], &["volume pvc-"]), has_overlap, "{said:#?}");
+    has_overlap
+}
+
 #[test]
 fn the_successor_after_a_forced_exit_is_a_second_writer() {
     for (mode, exit) in [("ReadWriteOnce", "delete pod -l app=db --force"), ("ReadWriteMany", "delete node n1")] {
@@ -35,7 +50,7 @@ fn the_successor_after_a_forced_exit_is_a_second_writer() {
 - {{do: rollout status deploy/db}}"
         );
         let (place, said) = run(&database(mode, "Recreate"), &steps);
-        assert!(said.code == Some(1) && said.stdout.contains("two writers of volume pvc-"), "{said:#?}");
+        assert!(has_two_writers(&place, &said), "{said:#?}");
         let report = read(&place, "holdfast-runs/mine-1/report.html");
         assert!(report.contains("runs beside db-") && report.contains("Both write to volume pvc-"), "{report}");
     }
@@ -44,10 +59,12 @@ fn the_successor_after_a_forced_exit_is_a_second_writer() {
 #[test]
 fn a_rolling_update_has_two_writers_unless_the_claim_is_shared() {
     let steps = "\n- {do: rollout restart deploy/db}\n- {do: rollout status deploy/db}";
-    for (mode, strategy, code) in
-        [("ReadWriteOnce", "RollingUpdate", 1), ("ReadWriteOnce", "Recreate", 0), ("ReadWriteMany", "RollingUpdate", 0)]
-    {
-        let (_place, said) = run(&database(mode, strategy), steps);
-        assert!(said.code == Some(code) && said.stdout.contains("two writers") == (code == 1), "{said:#?}");
+    for (mode, strategy, expected) in [
+        ("ReadWriteOnce", "RollingUpdate", true),
+        ("ReadWriteOnce", "Recreate", false),
+        ("ReadWriteMany", "RollingUpdate", false),
+    ] {
+        let (place, said) = run(&database(mode, strategy), steps);
+        assert_eq!(has_two_writers(&place, &said), expected, "{mode}, {strategy}: {said:#?}");
     }
 }

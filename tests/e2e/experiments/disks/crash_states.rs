@@ -27,14 +27,14 @@ pub(super) fn search(place: &Cluster, flags: &str, code: i32, texts: &[&str]) ->
 #[ignore = "needs root, /dev/fuse, uidmap and python3"]
 fn a_torn_tail_is_found_and_its_saved_state_shows_the_fix() {
     with_stores(|place| {
-        let texts = ["db-0 does not recover", "the log is corrupt", "no sync would prevent", "ext4 can leave"];
+        let texts = ["crash-states:no-recovery", "the log is corrupt", "no sync would prevent", "ext4 can leave"];
         let said = search(place, "--with size=30 --junit results.xml", 1, &texts);
         let again =
             said.stdout.lines().filter_map(|line| line.trim().strip_prefix("again: holdfast ")).next_back().unwrap();
         let log = read(place, &format!("{}/files/log", again.rsplit(' ').next().unwrap()));
         assert!(log.starts_with(|first: char| first.is_ascii_hexdigit()), "{log:?}");
         let repeated = alone(place, again);
-        assert!(repeated.code == Some(1) && repeated.stdout.contains(texts[0]), "{repeated:#?}");
+        assert!(repeated.code == Some(1) && repeated.stdout.contains("does not recover"), "{repeated:#?}");
         let mended = alone(place, &format!("{again} --with version=right"));
         assert!(mended.code == Some(0) && mended.stdout.contains("db-0 has recovered"), "{mended:#?}");
     });
@@ -79,7 +79,7 @@ fn an_init_container_meets_each_state() {
         let init = "initContainers: [{name: tidy, image: busybox, command: [rm, -f, /data/log], volumeMounts: [{name: data, mountPath: /data}]}]";
         let scenario = include_str!("stores.yaml").replace("containers:", &format!("{init}\n        containers:"));
         place.file("stores.yaml", &scenario);
-        search(place, "--with version=right", 1, &["has init containers", "db-0 has lost"]);
+        search(place, "--with version=right", 1, &["has init containers", "crash-states:lost-writes"]);
     });
 }
 
@@ -91,7 +91,7 @@ fn several_servers_have_no_crash_states() {
             "stores.yaml",
             &include_str!("stores.yaml").replace("serviceName: db", "serviceName: db\n    replicas: 2"),
         );
-        search(place, "", 2, &["exactly one pod with a claim, but found db-0, db-1"]);
+        search(place, "", 2, &["exactly one pod", "db-0, db-1"]);
     });
 }
 

@@ -506,9 +506,9 @@ fn a_report_shows_the_lost_bytes_and_warns_where_syncs_are_not_caught() {
     // A process can have only one listener, so this one keeps the sandboxes from having theirs.
     let _listener = sys::seccomp::catch_syncs().unwrap();
     with_machine(&[], |place| {
-        outcomes::assert_verdict(&alone(&place, "experiment run redis-power-loss"), 1, outcomes::LOST);
+        outcomes::assert_verdict(&place, &alone(&place, "experiment run redis-power-loss"), outcomes::Verdict::Lost);
         let result = result(&place, "redis-power-loss-1");
-        assert!(result["headline"].as_str().unwrap().contains("a real disk may lose less"), "{result:#}");
+        assert!(result["headline"].as_str().unwrap().contains("a real disk"), "{result:#}");
         let disk = &result["disks"][0];
         assert!(
             disk["files"][0]["path"].as_str().unwrap().ends_with(".aof")

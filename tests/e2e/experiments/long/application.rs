@@ -2,6 +2,7 @@
 
 use super::super::application::{FLAGS, SERVER, front, place_with, redis};
 use super::super::check::{place_with_charts, rows, with_helm};
+use super::super::results::{mentions, table_of};
 use super::super::{alone, result};
 
 /// The event fails with the value `mistake` of the chart `failover`, and passes without it. So does its scenario.
@@ -55,8 +56,9 @@ fn the_other_thorough_events_pass_side_by_side_and_in_one_scenario() {
 fn a_lost_node_holds_its_only_pod_until_it_is_deleted() {
     let place = place_with(&[("db.yaml", redis("db", 1, SERVER, "") + &front("db"))]);
     let said = alone(&place, "check db.yaml --pull=false --events lose-node,lose-primary-volume");
-    assert!(said.stdout.contains("db-0 stayed on hold, and writes did not go on without a person"), "{said:#?}");
-    let table = result(&place, "db-check-1");
+    let table = table_of(&place, &said);
+    assert_eq!(table["rows"][1]["hold"]["writesWentOn"], false, "{said:#?}");
+    assert!(mentions(&table["rows"][1]["notes"], &["db-0", "on hold"]), "{said:#?}");
     assert_eq!(rows(&table), ["lose-primary-volume notTried []", "lose-node passed []"]);
     assert_eq!(table["rows"][1]["hold"]["untilReady"]["hasEnded"], true, "{table}");
     let said = alone(&place, "experiment run holdfast-runs/db-check-1/lose-node.yaml");

@@ -1,7 +1,9 @@
 //! `check` with all its events, and the scenarios that it writes.
 
 use super::super::check::{place_with_charts, rows, with_helm};
+use super::super::outcomes::{Verdict, assert_verdict};
 use super::super::result;
+use super::super::results::{mentions, table_of};
 
 #[test]
 #[ignore = "needs helm-4, redis-server and user namespaces"]
@@ -25,15 +27,14 @@ fn a_chart_without_a_volume_loses_its_data_with_its_pod_and_the_scenario_of_that
     let place = place_with_charts();
     let said = with_helm(&place, "check keys --pull=false --set persistence=false --events crash-primary,delete-pod");
     assert!(said.code == Some(1) && said.stderr.contains("--accept delete-pod:lost-writes"), "{said:#?}");
-    assert_eq!(rows(&result(&place, "keys-check-1")), ["crash-primary passed []", "delete-pod wrong [lost-writes]"]);
-    assert!(said.stdout.contains("so it goes with its pod; a claim that is mounted there"), "{said:#?}");
+    let table = table_of(&place, &said);
+    assert_eq!(rows(&table), ["crash-primary passed []", "delete-pod wrong [lost-writes]"]);
+    assert!(mentions(&table["rows"][1]["causes"], &["with its pod", "a claim"]), "{said:#?}");
     let said = with_helm(&place, "experiment run holdfast-runs/keys-check-1/delete-pod.yaml");
-    assert!(said.code == Some(1) && said.stdout.contains("acknowledged writes are lost"), "{said:#?}");
+    assert_verdict(&place, &said, Verdict::Lost);
     let said = with_helm(&place, "check keys --pull=false --compare holdfast-runs/keys-check-1 --only-failed");
-    assert_eq!(
-        rows(&result(&place, "keys-check-2")),
-        ["delete-pod passed []", "upgrade wrong [lost-writes]"],
-        "{said:#?}"
-    );
-    assert!(said.stdout.contains("values that differ: persistence\n") && said.stdout.contains("mended"), "{said:#?}");
+    let table = table_of(&place, &said);
+    assert_eq!(rows(&table), ["delete-pod passed []", "upgrade wrong [lost-writes]"], "{said:#?}");
+    assert_eq!(table["comparison"]["changedValues"], serde_json::json!(["persistence"]));
+    assert_eq!(table["comparison"]["rows"][0]["change"], "mended");
 }

@@ -1,9 +1,8 @@
 //! Ready-made clients and transactions, with real databases.
 
-use crate::experiments::outcomes::{KEPT, LOST, assert_verdict, finds_anomaly, has_verdict, repeat_while_passing};
+use crate::experiments::outcomes::{Verdict, assert_verdict, finds_anomaly, has_verdict, repeat_while_passing};
+use crate::experiments::results::{history, list, mentions, result_of};
 use crate::experiments::*;
-
-const NO_ANOMALY: &str = "✓ lists: ";
 
 /// A place whose `mine.yaml` is a built-in scenario with `client` instead of its commands.
 pub(super) fn place_with_client(name: &str, client: &str) -> Cluster {
@@ -25,10 +24,10 @@ pub(super) fn run_mine(place: &Cluster, flags: &str) -> Said {
 
 /// Runs a built-in scenario with `client` in the place of its commands, once for each setting.
 #[track_caller]
-fn has_verdicts_with(name: &str, client: &str, verdicts: &[(&str, i32, &str)]) -> Cluster {
+fn has_verdicts_with(name: &str, client: &str, verdicts: &[(&str, Verdict)]) -> Cluster {
     let place = place_with_client(name, client);
-    for (flags, code, words) in verdicts {
-        assert_verdict(&run_mine(&place, flags), *code, words);
+    for (flags, verdict) in verdicts {
+        assert_verdict(&place, &run_mine(&place, flags), *verdict);
     }
     place
 }
@@ -36,8 +35,11 @@ fn has_verdicts_with(name: &str, client: &str, verdicts: &[(&str, i32, &str)]) -
 #[test]
 #[ignore = "needs redis-server and user namespaces"]
 fn sentinel_loses_writes_and_the_report_has_its_version_and_both_primaries() {
-    let place =
-        has_verdicts_with("redis-sentinel", "client: redis://localhost?target_session_attrs=primary", &[("", 1, LOST)]);
+    let place = has_verdicts_with(
+        "redis-sentinel",
+        "client: redis://localhost?target_session_attrs=primary",
+        &[("", Verdict::Lost)],
+    );
     let page = read(&place, "holdfast-runs/mine-1/report.html");
     assert!(page.contains("Server: <code>Redis "));
     assert!(page.matches("title='primary for writes: redis-").count() >= 2);
@@ -57,7 +59,7 @@ steps:
 "#;
     place.file("mine.yaml", scenario);
     let said = alone(&place, "experiment run mine.yaml");
-    assert!(said.code == Some(0) && said.stdout.contains(KEPT), "{said:#?}");
+    assert_verdict(&place, &said, Verdict::Kept);
     let page = read(&place, "holdfast-runs/mine-1/report.html");
     let was_primary = |ordinal| page.contains(&format!("title='primary for writes: redis-{ordinal}"));
     assert!(was_primary(0) && (was_primary(1) || was_primary(2)));
@@ -69,14 +71,14 @@ fn redis_outlasts_a_power_loss_only_if_it_syncs() {
     has_verdicts_with(
         "redis-power-loss",
         "client: redis://localhost",
-        &[("", 1, LOST), ("--with appendfsync=always", 0, KEPT)],
+        &[("", Verdict::Lost), ("--with appendfsync=always", Verdict::Kept)],
     );
 }
 
 #[test]
 #[ignore = "needs postgresql, root and loop devices"]
 fn postgresql_outlasts_a_power_loss_only_if_it_syncs() {
-    let verdicts = [("", 1, LOST), ("--with synchronous_commit=on", 0, KEPT)];
+    let verdicts = [("", Verdict::Lost), ("--with synchronous_commit=on", Verdict::Kept)];
     has_verdicts_with("postgresql-power-loss", "client: postgresql://postgres@localhost/postgres", &verdicts);
 }
 
@@ -85,15 +87,15 @@ fn postgresql_outlasts_a_power_loss_only_if_it_syncs() {
 fn galera_has_stale_reads_unless_they_wait() {
     let client = "{client: 'mysql://root@localhost/t', before: ['set wsrep_sync_wait = {wait}']}";
     let place = place_with_client("galera-reads", client);
-    assert_verdict(&repeat_while_passing(|| run_mine(&place, "")), 1, "not linearizable");
-    assert_verdict(&run_mine(&place, "--with wait=7"), 0, "are linearizable");
+    assert_verdict(&place, &repeat_while_passing(|| run_mine(&place, "")), Verdict::NotLinearizable);
+    assert_verdict(&place, &run_mine(&place, "--with wait=7"), Verdict::Linearizable);
 }
 
 #[test]
 #[ignore = "needs mariadb-server, galera-4, rsync and user namespaces"]
 fn galera_is_serializable_only_at_one_member() {
-    finds_anomaly("galera-updates", "✗ lists: ");
-    has_verdict("galera-updates --with host=db-0.db", 0, NO_ANOMALY);
+    finds_anomaly("galera-updates", Verdict::NotIsolated);
+    has_verdict("galera-updates --with host=db-0.db", Verdict::Isolated);
 }
 
 #[test]
@@ -102,8 +104,9 @@ fn each_level_of_postgresql_shows_the_anomalies_that_it_allows_and_no_others() {
     for (isolation, anomaly, kept) in
         [("read-committed", "G-single", "read-committed"), ("repeatable-read", "G2-item", "snapshot-isolation")]
     {
-        let place = has_verdict(&format!("postgresql-isolation --with isolation={isolation}"), 1, anomaly);
+        let place = has_verdict(&format!("postgresql-isolation --with isolation={isolation}"), Verdict::NotIsolated);
         let verdict = &result(&place, "postgresql-isolation-1")["expectations"][0]["history"];
+        assert!(list(&verdict["anomalies"]).contains(&anomaly.into()), "{verdict}");
         assert_eq!(verdict["strongestLevel"], kept);
         let page = read(&place, "holdfast-runs/postgresql-isolation-1/report.html");
         let line = &verdict["cycle"][1]["line"];
@@ -111,7 +114,7 @@ fn each_level_of_postgresql_shows_the_anomalies_that_it_allows_and_no_others() {
             assert!(page.contains(&format!("{part}-lists-{line}'")), "{part}");
         }
     }
-    has_verdict("postgresql-isolation --with isolation=serializable", 0, NO_ANOMALY);
+    has_verdict("postgresql-isolation --with isolation=serializable", Verdict::Isolated);
 }
 
 #[test]
@@ -142,7 +145,7 @@ rest: 1s
     place.file("mine.yaml", &(server + rest));
     let said = alone(&place, "experiment run mine.yaml");
     // A value that is read although its write has failed would make the history wrong.
-    assert!(said.code == Some(0) && said.stdout.contains(KEPT), "{said:#?}");
+    assert_verdict(&place, &said, Verdict::Kept);
     let history = read(&place, "holdfast-runs/mine-1/data/history-rows.jsonl");
     let entries: Vec<Value> = history.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let rows = entries.last().unwrap()["value"].as_array().unwrap();
@@ -157,5 +160,7 @@ fn one_client_of_an_ordinary_user_proves_no_isolation() {
     let text = alone(&place, "experiment scenarios postgresql-isolation").stdout;
     place.file("mine.yaml", &text.replace("clients: 8", "clients: 1"));
     let said = alone(&place, "experiment run mine.yaml --with isolation=read-committed --keep-volumes=never");
-    assert!(said.code == Some(3) && said.stdout.contains("? lists: undecided: no two transactions"), "{said:#?}");
+    let result = result_of(&place, &said);
+    assert_eq!(result["conclusion"], "undecided", "{said:#?}");
+    assert!(mentions(&history(&result, "lists")["sentence"], &["no two transactions"]), "{said:#?}");
 }

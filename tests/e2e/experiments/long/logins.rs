@@ -5,6 +5,7 @@ use std::process::Command;
 use time_limit::CommandInTime as _;
 
 use super::super::application::{FLAGS, front, place_with, redis};
+use super::super::results::{found, table_of};
 use super::super::{alone, read};
 use crate::harness::Cluster;
 
@@ -12,10 +13,11 @@ const MARIADB: &str = "all=\"--no-defaults --user=root --datadir=/data/db --inno
     [ -d /data/db ] || mariadb-install-db $all --skip-test-db;
     exec mariadbd $all --socket=/data/socket --skip-name-resolve --init-file=/tls/init.sql --plugin-load-add=auth_ed25519
     --ssl-ca=/tls/tls.crt --ssl-cert=/tls/tls.crt --ssl-key=/tls/tls.key";
-const WITH_CERTIFICATE: &str = "TLS with the certificate of the Secret tls";
+const WITH_CERTIFICATE: (&str, &str) = ("transport", "certificate of the Secret tls");
 
 /// The server has a certificate for `postgres` in `/tls`, which is also its authority and that of the client.
-fn assert_passes(line: &str, port: &str, key: &str, login: &str, expected: &str) {
+/// `expected` is a subject, and a part of the value that the check must find for it.
+fn assert_passes(line: &str, port: &str, key: &str, login: &str, expected: (&str, &str)) {
     let fields = "env: [{name: MARIADB_ROOT_PASSWORD, value: sesame-42}], readinessProbe: {tcpSocket: {port: 6379}, periodSeconds: 1}";
     let set = redis("db", 1, &line.replace('\n', " "), fields)
         .replace("volumeMounts: [", "volumeMounts: [{name: tls, mountPath: /tls}, ")
@@ -30,8 +32,10 @@ fn assert_passes(line: &str, port: &str, key: &str, login: &str, expected: &str)
     let secret = format!("---\n{{apiVersion: v1, kind: Secret, metadata: {{name: tls}}, stringData: {data}}}\n");
     place.file("db.yaml", &((set + &front("db")).replace("6379", port) + &secret));
     let said = alone(&place, &format!("check db.yaml --events delete-pod --nodes 1 --profile quick {FLAGS}"));
-    assert!(said.code == Some(0) && said.stderr.contains(expected), "{said:#?}");
-    assert!(said.stderr.contains(&format!("entrance: front:{port}")), "{said:#?}");
+    assert_eq!(said.code, Some(0), "{said:#?}");
+    let table = table_of(&place, &said);
+    assert!(found(&table, expected.0).0.contains(expected.1), "{said:#?}");
+    assert_eq!(found(&table, "entrance").0, format!("front:{port}"));
 }
 
 fn postgresql(method: &str) -> String {
@@ -59,14 +63,15 @@ fn redis_with_a_named_user_that_may_not_run_dangerous_commands() {
     let fields = "env: [{name: REDIS_USERNAME, value: shop}, {name: REDIS_PASSWORD, value: sesame-42}]";
     let place = place_with(&[("db.yaml", redis("db", 1, &line.replace('\n', " "), fields) + &front("db"))]);
     let said = alone(&place, &format!("check db.yaml --events delete-pod --nodes 1 --profile quick {FLAGS}"));
-    let is_found = ["shop (REDIS_USERNAME)", "entrance: front:6379"].map(|text| said.stderr.contains(text));
-    assert!(said.code == Some(0) && is_found == [true; 2], "{said:#?}");
+    assert_eq!(said.code, Some(0), "{said:#?}");
+    let table = table_of(&place, &said);
+    assert_eq!((found(&table, "user"), found(&table, "entrance").0), (("shop", "REDIS_USERNAME"), "front:6379"));
 }
 
 #[test]
 #[ignore = "needs postgresql, openssl and user namespaces"]
 fn postgresql_with_a_key_of_p_521() {
-    assert_passes(&postgresql("trust"), "5432", "ec -pkeyopt ec_paramgen_curve:P-521", "", "protocol: postgresql");
+    assert_passes(&postgresql("trust"), "5432", "ec -pkeyopt ec_paramgen_curve:P-521", "", ("protocol", "postgresql"));
 }
 
 #[test]
@@ -79,8 +84,8 @@ fn postgresql_with_a_certificate_as_the_login() {
 #[ignore = "needs mariadb-server, openssl and user namespaces"]
 fn mariadb_with_its_usual_logins() {
     for (login, expected) in [
-        ("IDENTIFIED VIA ed25519 USING PASSWORD('sesame-42')", "password: accepted"),
-        ("IDENTIFIED BY 'sesame-42' REQUIRE SSL", "password: accepted"),
+        ("IDENTIFIED VIA ed25519 USING PASSWORD('sesame-42')", ("password", "accepted")),
+        ("IDENTIFIED BY 'sesame-42' REQUIRE SSL", ("password", "accepted")),
         ("IDENTIFIED BY 'sesame-42' REQUIRE X509", WITH_CERTIFICATE),
     ] {
         assert_passes(MARIADB, "3306", "rsa:2048", login, expected);

@@ -3,6 +3,7 @@
 use super::databases::{place_with_client, run_mine};
 use crate::experiments::application::{FLAGS, front, redis};
 use crate::experiments::outcomes::repeat_while_passing;
+use crate::experiments::results::result_of;
 use crate::experiments::search::place_with;
 use crate::experiments::*;
 use crate::needs;
@@ -127,10 +128,7 @@ fn patroni_keeps_all_rows_only_if_it_is_synchronous() {
 #[ignore = "needs redis-server and user namespaces"]
 fn a_primary_of_redis_that_needs_a_replica_loses_only_the_first_seconds_of_a_partition() {
     let place = place_with_client("redis-sentinel", "client: redis://localhost?target_session_attrs=primary");
-    let lost = |said: &Said| {
-        let sentence = said.stdout.lines().find_map(|line| line.strip_prefix("✗ writes: "));
-        sentence.map_or(0, |sentence| sentence.split(' ').next().unwrap().parse::<u32>().unwrap())
-    };
+    let lost = |said: &Said| result_of(&place, said)["measures"]["lostWrites"].as_u64().unwrap_or(0);
     let before = run_mine(&place, "--with heal=25s");
     let is_named = |beginning: &str| causes(&before).iter().any(|cause| cause.starts_with(beginning));
     assert!(is_named("two primaries at once") && is_named("min-replicas-to-write is 0"), "{before:#?}");

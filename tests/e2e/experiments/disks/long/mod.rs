@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::super::outcomes::{KEPT, LOST, assert_verdict};
+use super::super::outcomes::{Verdict, assert_verdict};
 use super::crash_states::{search, with_stores};
 use super::*;
 
@@ -16,7 +16,7 @@ fn survives(database: &str, operations: &[&str]) {
     let steps: String = operations.iter().cycle().take(30).map(step).collect();
     with_machine(&[], |place| {
         place.file("db.yaml", &format!("{}steps:\n{steps}", scenario(database, ", storage-class: fuse")));
-        assert_verdict(&alone(&place, "experiment run db.yaml"), 0, KEPT);
+        assert_verdict(&place, &alone(&place, "experiment run db.yaml"), Verdict::Kept);
         assert_eq!(result(&place, "db-1")["disks"].as_array().map(Vec::len), Some(30));
     });
 }
@@ -104,8 +104,12 @@ fn etcd_survives_power_losses_at_its_operations() {
 fn the_built_in_pairs_give_their_verdicts_without_root() {
     with_machine(&[], |place| {
         for (name, safe) in [("redis", "appendfsync=always"), ("postgresql", "synchronous_commit=on")] {
-            assert_verdict(&alone(&place, &format!("experiment run {name}-power-loss")), 1, LOST);
-            assert_verdict(&alone(&place, &format!("experiment run {name}-power-loss --with {safe}")), 0, KEPT);
+            assert_verdict(&place, &alone(&place, &format!("experiment run {name}-power-loss")), Verdict::Lost);
+            assert_verdict(
+                &place,
+                &alone(&place, &format!("experiment run {name}-power-loss --with {safe}")),
+                Verdict::Kept,
+            );
         }
     });
 }
@@ -119,7 +123,7 @@ fn a_search_finds_a_store_that_removes_its_log_before_its_table_is_synced() {
         assert!(plain.stdout.contains("--kinds power-loss` gives fuse"), "{plain:#?}");
         let said =
             alone(&place, "experiment search store.yaml --kinds power-loss --for 5m --repeats 1 --save found.yaml");
-        assert_verdict(&said, 1, LOST);
+        assert_verdict(&place, &said, Verdict::Lost);
         let found = read(&place, "found.yaml");
         assert!(found.contains("storage-class: fuse") && found.contains("remove log"), "{found}");
     });
@@ -207,7 +211,7 @@ fn a_search_finds_a_store_that_repeats_a_failed_sync() {
     with_stores(|place| {
         let line =
             "experiment search stores.yaml --kinds fail-sync --repeats 0 --shrink-for 0s --with mistake=repeated-sync";
-        assert_verdict(&alone(place, &format!("{line} --for 5m")), 1, LOST);
+        assert_verdict(place, &alone(place, &format!("{line} --for 5m")), Verdict::Lost);
         let said = alone(place, &format!("{line} --for 40s --with version=right"));
         assert!(said.code == Some(0) && said.stdout.contains("fail-sync db-0 at `sync log`"), "{said:#?}");
     });
