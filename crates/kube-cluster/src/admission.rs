@@ -8,6 +8,7 @@ use console::print::some_names;
 use serde_json::Value;
 
 use crate::inventory::RELEASE_KINDS;
+use crate::ownership::claim_templates;
 use crate::requests::{Collection, meta};
 use crate::{KubeCluster, lock};
 
@@ -107,6 +108,7 @@ impl KubeCluster {
         }
         self.announce(&new).await;
         lock(&self.inventory).objects.extend(named().map(entry));
+        lock(&self.inventory).claim_templates.extend(objects.iter().flat_map(|(_, object)| claim_templates(object)));
         self.save_inventory().await?;
         lock(&self.definitions).extend(objects.iter().filter(|one| one.0.kind == DEFINITION).map(|one| one.1.clone()));
         let (namespaces, definitions) = (lock(&self.inventory).namespaces.clone(), lock(&self.definitions).clone());

@@ -82,11 +82,11 @@ impl Runtime {
         }
         let (pods, params) = (self.observer.api.pods(key.namespace.as_str()), AttachParams::default().container(name));
         let trial = in_time(pods.exec(key.name.as_str(), ["sh", "-c", ":"], &params)).await?;
-        // A runtime reports a missing program either as a shell would, or as an error.
+        // For a missing program, some runtimes give an exit code, and others the error of runc or crun.
         let has_shell = match Process::of_exec(trial)?.wait().await {
             Ok(0) => true,
-            Ok(127) => false,
-            Err(error) if error.to_string().contains("executable file not found") => false,
+            Ok(126 | 127) => false,
+            Err(error) if ["executable file", "not found"].iter().all(|part| error.to_string().contains(part)) => false,
             ended => anyhow::bail!("sh has ended with {}", ended?),
         };
         if lock(&self.observer.seen).shells.insert(image.clone(), has_shell).is_none() && !has_shell {

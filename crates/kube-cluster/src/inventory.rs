@@ -50,6 +50,9 @@ pub(crate) struct Inventory {
     /// The names of its Helm releases.
     #[serde(default)]
     pub(crate) releases: BTreeSet<String>,
+    /// The names of the claims of its StatefulSets, without their ordinals. They outlive a set that an upgrade removes.
+    #[serde(default)]
+    pub(crate) claim_templates: BTreeSet<String>,
     /// The node that the run has cordoned, or is about to.
     pub(crate) node: Option<String>,
     /// The seconds from the creation of this record until its last renewal.

@@ -42,6 +42,7 @@ use runner::{Ability, ClientPods, Cluster, FaultRequest, PlainClient, RunState};
 use scenario::Load;
 use scenario::action::Action;
 use serde_json::Value;
+use timeline::recovery::Absence;
 use timeline::{ObjectKind, Snapshot, StoredKind, Timeline};
 use tokio::time::Instant;
 
@@ -142,10 +143,10 @@ async fn wait_until(
     Ok(())
 }
 
-/// Turns a lack of rights into a note on its consequence.
-async fn unless_forbidden<T>(answer: Result<T, requests::Error>, consequence: &str) -> Result<Option<T>, CliError> {
+/// Turns a refusal by the API server into a note on its consequence.
+async fn unless_refused<T>(answer: Result<T, requests::Error>, consequence: &str) -> Result<Option<T>, CliError> {
     match answer {
-        Err(error) if error.has_code(403) => {
+        Err(error @ requests::Error::Status { code: 403 | 500, .. }) => {
             runner::progress(format!("note: {consequence}: {error}")).await;
             Ok(None)
         }
@@ -343,14 +344,14 @@ impl Cluster for KubeCluster {
             let (name, namespace) = (&object.metadata.name, &object.metadata.namespace);
             let (collection, can_scale) = self.api.discover(&object.api_version, &object.kind, namespace).await?;
             let replicas = if can_scale { self.api.replicas(&collection, name).await } else { Ok(None) };
-            let replicas = unless_forbidden(replicas, "the object cannot be scaled").await?.flatten();
+            let replicas = unless_refused(replicas, "the object cannot be scaled").await?.flatten();
             Ok((format!("{}.{}", object.kind.to_lowercase(), collection.group()), replicas))
         })
     }
 
     async fn may_create(&self, account: &str, kind: ObjectKind, namespace: &str) -> Result<bool, CliError> {
         let answer = self.api.may_create(account, &Collection::of(kind, namespace)).await;
-        Ok(unless_forbidden(answer, &format!("it is unknown whether {account} is an operator")).await? == Some(true))
+        Ok(unless_refused(answer, &format!("it is unknown whether {account} is an operator")).await? == Some(true))
     }
 
     fn record(&self, timeline: &mut Timeline, run_state: &RunState) -> Result<(), CliError> {
@@ -372,9 +373,15 @@ impl Cluster for KubeCluster {
             seen.attempts.0.iter().map(|one| &one.process).filter(|one| is_kept(one.until_ms)).cloned().collect();
         facts.disconnections = seen.disconnections.iter().filter(|span| span.end >= facts.began_ms).cloned().collect();
         if !facts.disconnections.is_empty() {
-            // Clients that cannot reach the cluster do not show that the database has failed to recover.
+            // Clients that cannot reach the cluster do not show that the database has failed to recover. Failed starts do.
             facts.recovery.take_if(|seen| {
-                !(seen.absent.is_empty() && seen.stalled_loads.is_empty() && seen.unsettled.is_empty())
+                let has_recovered =
+                    seen.absent.is_empty() && seen.stalled_loads.is_empty() && seen.unsettled.is_empty();
+                seen.absent
+                    .retain(|pod| pod.failed_starts > 0 && !matches!(pod.absence, Absence::Silent | Absence::Behind));
+                seen.stalled_loads.clear();
+                seen.unsettled.clear();
+                !has_recovered && seen.absent.is_empty()
             });
         }
         Ok(())

@@ -28,13 +28,25 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
+/// The names of the claims of a StatefulSet, without their ordinals.
+pub(crate) fn claim_templates(set: &Value) -> impl Iterator<Item = String> {
+    let templates = items(&set["spec"]["volumeClaimTemplates"]).filter(|_| set["kind"] == "StatefulSet");
+    templates.map(|claim| format!("{}-{}", meta(claim, "name"), meta(set, "name")))
+}
+
+/// Whether the object has an owner, or somebody has created it with kubectl or Helm.
+fn has_other_author(object: &Value) -> bool {
+    let mut managers = items(&object["metadata"]["managedFields"]).filter_map(|one| one["manager"].as_str());
+    owners(object).next().is_some() || managers.any(|name| name.starts_with("kubectl") || name.starts_with("helm"))
+}
+
 pub(crate) fn owners(object: &Value) -> impl Iterator<Item = &Value> {
     items(&object["metadata"]["ownerReferences"])
 }
 
 impl Ownership {
-    pub(crate) fn new(releases: BTreeSet<String>) -> Self {
-        Self { releases, ..Self::default() }
+    pub(crate) fn new(releases: BTreeSet<String>, claim_templates: BTreeSet<String>) -> Self {
+        Self { releases, claim_templates, ..Self::default() }
     }
 
     pub(crate) fn contains(&self, object: &Value) -> bool {
@@ -46,7 +58,7 @@ impl Ownership {
             return;
         }
         let (name, spec) = (meta(object, "name"), &object["spec"]);
-        self.selectors.extend(spec["selector"]["matchLabels"].as_object().filter(|labels| !labels.is_empty()).cloned());
+        self.claim_templates.extend(claim_templates(object));
         match object["kind"].as_str().unwrap_or_default() {
             "Pod" => {
                 self.pods.insert(name.to_owned());
@@ -56,9 +68,9 @@ impl Ownership {
             }
             "Service" => drop(self.services.insert(name.to_owned())),
             "PersistentVolumeClaim" => drop(self.claims.insert(name.to_owned())),
-            "StatefulSet" => {
-                let templates = items(&spec["volumeClaimTemplates"]);
-                self.claim_templates.extend(templates.map(|claim| format!("{}-{name}", meta(claim, "name"))));
+            "StatefulSet" | "Deployment" | "DaemonSet" if spec["selector"]["matchExpressions"].is_null() => {
+                self.selectors
+                    .extend(spec["selector"]["matchLabels"].as_object().filter(|all| !all.is_empty()).cloned());
             }
             _ => {}
         }
@@ -74,19 +86,24 @@ impl Ownership {
     pub(crate) fn is_related(&self, object: &Value) -> bool {
         let (name, labels) = (meta(object, "name"), &object["metadata"]["labels"]);
         let is_own_release = |name: &Value| name.as_str().is_some_and(|name| self.releases.contains(name));
-        let is_named = match object["kind"].as_str().unwrap_or_default() {
+        let is_selected = || {
+            let matches =
+                |selector: &Map<_, _>| selector.iter().all(|(key, value): (&String, _)| labels[key] == *value);
+            self.selectors.iter().any(matches) && !has_other_author(object)
+        };
+        // Labels never tie a workload, a pod or a claim to the run, because another release may have the same.
+        match object["kind"].as_str().unwrap_or_default() {
             "PersistentVolumeClaim" => self.has_claim(name),
-            "Endpoints" => self.services.contains(name),
+            "Endpoints" => self.services.contains(name) || is_selected(),
+            "Secret" if labels["owner"] == "helm" => is_own_release(&labels["name"]),
+            "ConfigMap" | "Secret" | "Service" => is_selected(),
             // The holder is a pod's name, often with a random suffix.
             "Lease" => {
                 let holder = object["spec"]["holderIdentity"].as_str().unwrap_or_default();
                 self.pods.contains(holder.split('_').next().unwrap_or_default())
             }
             _ => false,
-        };
-        is_named
-            || labels["owner"] == "helm" && is_own_release(&labels["name"])
-            || self.selectors.iter().any(|selector| selector.iter().all(|(key, value)| labels[key] == *value))
+        }
     }
 
     /// Whether the run has, or may have had, a claim of this name.
@@ -109,7 +126,7 @@ mod tests {
 
     #[test]
     fn only_objects_with_a_tie_to_the_release_are_its_own() {
-        let mut own = Ownership::new(["db".to_owned()].into());
+        let mut own = Ownership::new(["db".to_owned()].into(), ["data-former".to_owned()].into());
         for object in [
             json!({"kind": "StatefulSet", "metadata": {"name": "db", "uid": "1"},
                 "spec": {"selector": {"matchLabels": {"app": "db", "tier": "a"}}, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]}}),
@@ -119,6 +136,7 @@ mod tests {
         ] {
             own.insert(&object);
         }
+        let labels = json!({"app": "db", "tier": "a"});
         let lease = |holder| json!({"kind": "Lease", "spec": {"holderIdentity": holder}});
         let of = |kind, metadata| json!({"kind": kind, "metadata": metadata});
         for (object, is_dependent, is_related) in [
@@ -135,6 +153,12 @@ mod tests {
             (of("Secret", json!({"name": "db"})), false, false),
             (of("Secret", json!({"labels": {"owner": "helm", "name": "db"}})), false, true),
             (of("Secret", json!({"labels": {"owner": "helm", "name": "theirs"}})), false, false),
+            (of("PersistentVolumeClaim", json!({"name": "data-former-0"})), true, true),
+            (of("PersistentVolumeClaim", json!({"labels": labels})), false, false),
+            (of("StatefulSet", json!({"labels": labels})), false, false),
+            (of("Pod", json!({"labels": labels})), false, false),
+            (of("Secret", json!({"labels": labels, "ownerReferences": [{"uid": "9"}]})), false, false),
+            (of("Secret", json!({"labels": labels, "managedFields": [{"manager": "kubectl-create"}]})), false, false),
             (lease("db-0_5f3a"), false, true),
             (lease("db-01"), false, false),
         ] {

@@ -26,7 +26,7 @@ pub(crate) struct Place<'a> {
     pub(crate) last: Placed,
     /// The objects of the run were created in this period, by the clock of the API server.
     period_ms: std::ops::RangeInclusive<u64>,
-    /// It remembers objects that are gone, because others may still refer to them.
+    /// Grows with each look. Deleted objects stay in it, because their dependents may outlive them.
     ownership: Mutex<Ownership>,
 }
 
@@ -49,7 +49,7 @@ impl<'a> Place<'a> {
         let since_ms = created_ms(&last.1).unwrap_or(u64::MAX);
         let lived_ms = inventory.age_s.saturating_add(DEAD_AFTER.as_secs()).saturating_mul(1_000);
         let until_ms = if is_dead && is_borrowed { since_ms.saturating_add(lived_ms) } else { u64::MAX };
-        let ownership = Mutex::new(Ownership::new(inventory.releases.clone()));
+        let ownership = Mutex::new(Ownership::new(inventory.releases.clone(), inventory.claim_templates.clone()));
         let place = Self { api, inventory, namespace, last, period_ms: since_ms..=until_ms, ownership };
         // The relations must be read before anything is deleted.
         place.contents().await?;
@@ -84,7 +84,7 @@ impl<'a> Place<'a> {
 
     /// The objects that keep the namespace from being empty, whoever has created them.
     async fn present(&self) -> Result<Vec<Placed>, Error> {
-        // A new namespace takes the shared kinds with it. Controllers of the cluster may put theirs back until then.
+        // In the run's own namespace, these go with the namespace. Deleting them earlier is futile: controllers recreate some.
         let shared = SHARED_KINDS.into_iter().filter(|_| self.is_borrowed());
         let mut found = Vec::new();
         for kind in RELEASE_KINDS.into_iter().chain(shared) {
@@ -137,6 +137,25 @@ impl<'a> Place<'a> {
             objects.extend(owner);
         }
         Ok(objects)
+    }
+
+    /// Labels the run's objects in a borrowed namespace, so that an interrupted removal still knows them when their owners are gone.
+    pub(crate) async fn label_contents(&self) -> Result<(), Error> {
+        let contents = if self.is_borrowed() { self.contents().await? } else { Vec::new() };
+        let lacks_label = |(collection, object): &&Placed| {
+            (collection.kind == "PersistentVolumeClaim"
+                || SHARED_KINDS.iter().any(|kind| kind.as_str() == collection.kind))
+                && !has_label(object, self.inventory)
+        };
+        for (collection, object) in contents.iter().filter(lacks_label) {
+            let patch = json!({"metadata": {"uid": meta(object, "uid"), "labels": {RUN_LABEL: self.inventory.id}}});
+            match self.api.merge(collection, meta(object, "name"), &patch).await {
+                // The object is gone or replaced, or the user may delete it, but not change it.
+                Err(Error::Status { code: 403 | 404 | 409 | 422, .. }) => {}
+                patched => drop(patched?),
+            }
+        }
+        Ok(())
     }
 
     /// Names the objects that were created while the run lived, and that stay.

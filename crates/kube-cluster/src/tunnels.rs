@@ -24,7 +24,7 @@ use crate::lock;
 use crate::observer::Observer;
 use crate::requests::in_time;
 
-/// A client waits 2 s for a connection. A tunnel that takes this long to open leaves the database too little of that.
+/// If a tunnel takes this long to open, a client's limit of 2 s for connecting may expire although the database is up.
 const SLOW_MS: u64 = 1_500;
 /// Prints `y` as soon as it runs, or `n` if it cannot work. Then it connects.
 const RELAY: &str = r#"command -v nc >/dev/null && printf y || printf n; exec nc -w 10 "$0" "$1""#;

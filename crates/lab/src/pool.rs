@@ -14,7 +14,7 @@ use tokio::sync::{oneshot, watch};
 /// The size of the main thread's stack.
 const STACK_BYTES: usize = 8 << 20;
 
-/// Its owner must wait for all jobs before the process ends, so that they can remove their clusters.
+/// Call [`Self::join`] before the process exits, so that the jobs can remove their clusters.
 pub(crate) struct Pool<T> {
     /// A job that panics drops its sender.
     results: FuturesUnordered<oneshot::Receiver<T>>,
@@ -43,7 +43,7 @@ impl<T: Send + 'static> Pool<T> {
 
     pub(crate) fn spawn(&self, job: impl AsyncFnOnce(Stop) -> T + Send + 'static) -> anyhow::Result<()> {
         let (runtime, stop, (sender, result)) = (Handle::current(), Stop(self.stop.subscribe()), oneshot::channel());
-        // A dropped pool wants no result.
+        // Sending fails only if the pool was dropped.
         let work = move || drop(sender.send(runtime.block_on(async { Box::pin(job(stop)).await })));
         thread::Builder::new().stack_size(STACK_BYTES).spawn(work).context("starting a job")?;
         self.results.push(result);
@@ -55,7 +55,7 @@ impl<T: Send + 'static> Pool<T> {
         Some(self.results.next().await?.ok().context("a job has panicked"))
     }
 
-    /// Asks the present jobs to end. It does not concern later ones.
+    /// Asks the running jobs to end. Jobs that are spawned later are not affected.
     pub(crate) fn stop(&self, grace: Option<Duration>) {
         self.stop.send_replace(grace);
     }

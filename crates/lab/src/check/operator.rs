@@ -57,8 +57,10 @@ impl Operator {
         pods: &DataPods,
     ) -> Result<Option<Self>, CliError> {
         let cluster = installed.cluster();
-        let mut operator = match Self::among(objects, pods, &cluster.requests()?) {
+        let requests = cluster.requests()?;
+        let mut operator = match Self::among(objects, pods, &requests) {
             Some(operator) => operator,
+            None if !requests.is_empty() => return Ok(None),
             None => Self { workload: Workload::by_rights(cluster, objects, pods).await?, ..Self::default() },
         };
         if let Some(owner) = objects.pod(&pods.namespace, &pods.names[0]).and_then(|pod| objects.top_owner(pod)) {
@@ -126,7 +128,7 @@ impl Workload {
         })
     }
 
-    /// In a release with custom objects, the first workload that has no such owner, and that may create the pods with data or
+    /// In a release with custom objects, the first workload that no custom object owns, and that may create the pods with data or
     /// their workload.
     async fn by_rights(cluster: &dyn Cluster, objects: &Objects, pods: &DataPods) -> Result<Option<Self>, CliError> {
         let Some(with_data) = objects.pod(&pods.namespace, &pods.names[0]).filter(|_| objects.has_operator()) else {

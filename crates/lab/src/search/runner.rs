@@ -181,7 +181,7 @@ impl Runner {
         show_status("");
         let Some(Ended { number, plan, dir, end }) = ended.transpose()? else { return Ok(None) };
         let End::Exited(status) = end.context("waiting for a run")? else {
-            unreachable!("stopping a run takes its result")
+            unreachable!("only end_runs stops runs, and it collects their results")
         };
         warn_of_cluster(&dir)?;
         Trial::read(number, plan, dir, status, &self.draft.original).map(Some)
@@ -208,24 +208,27 @@ impl Runner {
 
     /// Ends the present runs without a result, and kills those that take too long.
     pub(super) async fn stop(&mut self) -> anyhow::Result<()> {
-        self.end_runs(Some(STOP_TIMEOUT)).await
+        self.end_runs(Some(STOP_TIMEOUT)).await.map(drop)
     }
 
     /// Ends the present runs without a result. Each removes its cluster.
     pub(super) async fn cancel(&mut self) -> anyhow::Result<()> {
-        self.end_runs(None).await
+        let remove = |dir: &PathBuf| fs::remove_dir_all(dir).with_context(|| format!("removing {}", dir.display()));
+        self.end_runs(None).await?.iter().try_for_each(remove)
     }
 
-    async fn end_runs(&mut self, grace: Option<Duration>) -> anyhow::Result<()> {
+    /// Returns the directories of the runs.
+    async fn end_runs(&mut self, grace: Option<Duration>) -> anyhow::Result<Vec<PathBuf>> {
+        let mut dirs = Vec::new();
         self.running.stop(grace);
         for Ended { number, dir, end, .. } in self.running.join().await? {
             if matches!(end.context("ending a run")?, End::Killed) {
                 print::note(format!("note: the cluster of run {number} is being removed in the background"));
             }
             warn_of_cluster(&dir)?;
-            fs::remove_dir_all(&dir).with_context(|| format!("removing {}", dir.display()))?;
+            dirs.push(dir);
         }
-        Ok(())
+        Ok(dirs)
     }
 
     /// Moves a run to the kept ones, and returns its directory.
