@@ -1,18 +1,18 @@
 #!/usr/bin/env python3
-"""Measures how long Helm releases take to recover, in the cluster of KUBECONFIG.
+"""Measures how long Helm releases take to recover from a node without power, in the cluster of KUBECONFIG.
 
     releases.py measure --release NAME CHART VALUES [--release ...] \\
         --power-off 'power-off {}' --power-on 'power-on {}' --out kubernetes.json
     releases.py compare kubernetes.json holdfast.json
 
-`measure` installs each chart as the release `db` in the namespace NAME. The releases
-go through four events side by side: a deletion of pod 0, a rolling restart, 90 s
-without power for the node of pod 0, and a drain of that node. An event of a node is
-repeated for each node that has a pod 0, so a run is shortest if the values prefer one
-node. The drain comes last, because it moves the pods.
+`holdfast check --context` tries the other events, but cannot turn a node off.
 
-A time runs from the start of the event, or from power-on, until all pods are ready,
-and those that the event hit have new containers. They must then stay ready for 5 s.
+`measure` installs each chart as the release `db` in the namespace NAME, and turns the
+node of pod 0 off for 90 s. That is repeated for each node that has a pod 0, so a run
+is shortest if the values prefer one node.
+
+A time runs from power-on until all pods are ready, and those of that node have new
+containers. They must then stay ready for 5 s.
 A release that does not recover within the limit is reinstalled. The result also has
 each change of a pod's state, which shows the parts of a time.
 
@@ -35,10 +35,6 @@ from typing import Any
 
 OFF_SECONDS = 90
 STABLE_SECONDS = 5
-DELETION = "deletion"
-RESTART = "rolling restart"
-POWER_LOSS = f"node off for {OFF_SECONDS} s"
-DRAIN = "drain"
 
 
 @dataclass(frozen=True)
@@ -167,7 +163,7 @@ class Experiment:
             time.sleep(0.1)
         return None
 
-    def measure(self, event: str, release: Release, hit: list[Pod], began: float, zero: float) -> None:
+    def measure(self, release: Release, hit: list[Pod], began: float, zero: float) -> None:
         """Adds a row with times since `zero`, and the history since `began`."""
         ready = self.ready_at(release, hit, zero + self.options.limit)
         seconds = None if ready is None else round(ready - zero, 1)
@@ -176,59 +172,29 @@ class Experiment:
             for at, namespace, change in list(self.cluster.history)
             if namespace == release.name and at >= began
         ]
-        row = {"release": release.name, "event": event, "seconds": seconds}
-        self.rows.append(row | {"history": history})
-        print(f"{release.name}, {event}: {format_time(seconds)}", flush=True)
+        self.rows.append({"release": release.name, "seconds": seconds, "history": history})
+        print(f"{release.name}: {format_time(seconds)}", flush=True)
 
-    def delete(self, release: Release) -> None:
-        pod = self.cluster.pods(release)[0]
+    def cut_power(self, node: str, group: list[Release]) -> None:
+        hit = {r: [p for p in self.cluster.pods(r) if p.node == node] for r in group}
         began = time.monotonic()
-        run("kubectl", "delete", "pod", pod.name, "-n", release.name, "--wait=false")
-        self.measure(DELETION, release, [pod], began, began)
+        run(*shlex.split(self.options.power_off.replace("{}", node)))
+        time.sleep(OFF_SECONDS)
+        zero = time.monotonic()
+        with ThreadPoolExecutor(len(group)) as pool:
+            rows = [pool.submit(self.measure, release, hit[release], began, zero) for release in group]
+            run(*shlex.split(self.options.power_on.replace("{}", node)))
+            for row in rows:
+                row.result()
 
-    def restart(self, release: Release) -> None:
-        kubectl = ["kubectl", "-n", release.name]
-        sets = run(*kubectl, "get", "statefulsets,deployments", "-o", "name").split()
-        pods = self.cluster.pods(release)
-        began = time.monotonic()
-        run(*kubectl, "rollout", "restart", *sets)
-        self.measure(RESTART, release, pods, began, began)
-
-    def disrupt_nodes(self, event: str) -> None:
+    def run(self) -> None:
         remaining = self.releases
         while remaining:
             side_by_side(self.prepare, self.releases)
             node = self.cluster.pods(remaining[0])[0].node
             group = [r for r in remaining if self.cluster.pods(r)[0].node == node]
             remaining = [release for release in remaining if release not in group]
-            self.disrupt_node(event, node, group)
-
-    def disrupt_node(self, event: str, node: str, group: list[Release]) -> None:
-        hit = {r: [p for p in self.cluster.pods(r) if p.node == node] for r in group}
-        began = zero = time.monotonic()
-        if event == POWER_LOSS:
-            run(*shlex.split(self.options.power_off.replace("{}", node)))
-            time.sleep(OFF_SECONDS)
-            zero = time.monotonic()
-        with ThreadPoolExecutor(len(group)) as pool:
-            rows = [pool.submit(self.measure, event, release, hit[release], began, zero) for release in group]
-            if event == POWER_LOSS:
-                run(*shlex.split(self.options.power_on.replace("{}", node)))
-            else:
-                flags = ["--ignore-daemonsets", "--delete-emptydir-data"]
-                timeout = f"--timeout={self.options.limit}s"
-                # A pod that is not evicted in time fails the row of its release, and not the run.
-                subprocess.run(["kubectl", "drain", node, timeout, *flags], stdout=subprocess.DEVNULL, check=False)
-                run("kubectl", "uncordon", node)
-            for row in rows:
-                row.result()
-
-    def run(self) -> None:
-        for event in (self.delete, self.restart):
-            side_by_side(self.prepare, self.releases)
-            side_by_side(event, self.releases)
-        self.disrupt_nodes(POWER_LOSS)
-        self.disrupt_nodes(DRAIN)
+            self.cut_power(node, group)
 
 
 def side_by_side(function: Callable[[Release], None], releases: list[Release]) -> None:
@@ -246,9 +212,9 @@ def difference(first: float | None, second: float | None) -> str:
     return "**time**" if abs(first - second) > max(5, first / 3) else ""
 
 
-def read_times(path: Path) -> dict[tuple[str, str], float | None]:
+def read_times(path: Path) -> dict[str, float | None]:
     rows = json.loads(path.read_text())
-    return {(row["release"], row["event"]): row["seconds"] for row in rows}
+    return {row["release"]: row["seconds"] for row in rows}
 
 
 def compare(options: argparse.Namespace) -> None:
@@ -256,13 +222,12 @@ def compare(options: argparse.Namespace) -> None:
     second = read_times(options.second)
     if first.keys() != second.keys():
         sys.exit(f"rows in only one file: {sorted(first.keys() ^ second.keys())}")
-    print(f"| release | event | {options.first.stem} | {options.second.stem} | differs in |")
-    print("|---|---|---|---|---|")
-    for release in sorted({release for release, _ in first}):
-        for event in (DELETION, RESTART, DRAIN, POWER_LOSS):
-            times = first[release, event], second[release, event]
-            cells = [release, event, *map(format_time, times), difference(*times)]
-            print(f"| {' | '.join(cells)} |")
+    print(f"| release | {options.first.stem} | {options.second.stem} | differs in |")
+    print("|---|---|---|---|")
+    for release in sorted(first):
+        times = first[release], second[release]
+        cells = [release, *map(format_time, times), difference(*times)]
+        print(f"| {' | '.join(cells)} |")
 
 
 def measure(options: argparse.Namespace) -> None:
