@@ -377,11 +377,10 @@ impl Cluster for KubeCluster {
             facts.recovery.take_if(|seen| {
                 let has_recovered =
                     seen.absent.is_empty() && seen.stalled_loads.is_empty() && seen.unsettled.is_empty();
-                seen.absent
-                    .retain(|pod| pod.failed_starts > 0 && !matches!(pod.absence, Absence::Silent | Absence::Behind));
-                seen.stalled_loads.clear();
-                seen.unsettled.clear();
-                !has_recovered && seen.absent.is_empty()
+                let rests_on_clients =
+                    seen.absent.iter().any(|pod| matches!(pod.absence, Absence::Silent | Absence::Behind));
+                let has_failed_start = seen.absent.iter().any(|pod| pod.failed_starts > 0);
+                !has_recovered && (rests_on_clients || !has_failed_start)
             });
         }
         Ok(())
