@@ -27,7 +27,7 @@ use crate::requests::in_time;
 /// If a tunnel takes this long to open, a client's limit of 2 s for connecting may expire although the database is up.
 const SLOW_MS: u64 = 1_500;
 /// Prints `y` as soon as it runs, or `n` if it cannot work. Then it connects.
-const RELAY: &str = r#"command -v nc >/dev/null && printf y || printf n; exec nc -w 10 "$0" "$1""#;
+const RELAY: &str = r#"type nc >/dev/null && printf y || printf n; exec nc "$@""#;
 
 #[derive(Debug)]
 pub(crate) struct PodTunnels {
@@ -75,7 +75,7 @@ async fn carry(observer: Arc<Observer>, own: Key, server: SocketAddr, mut client
     let opening = Opening { observer: &observer, began_ms: now_ms() };
     let (mut from_client, mut to_client) = client.split();
     if objects.pod(&own).is_some_and(|pod| pod.metadata.labels.contains_key(CLIENTS_LABEL)) {
-        let words = ["sh", "-c", RELAY, &server.ip().to_string(), &server.port().to_string()];
+        let words = ["sh", "-c", RELAY, "sh", "-w", "10", &server.ip().to_string(), &server.port().to_string()];
         let (pods, params) = (
             observer.api.pods(own.namespace.as_str()),
             AttachParams::default().container(CONTAINER).stdin(true).stderr(false),
