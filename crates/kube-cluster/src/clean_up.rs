@@ -82,6 +82,7 @@ pub(crate) async fn remove(api: &Api, inventories: &[Inventory], is_dead: bool) 
     }
     let (mut listed, mut outside) = (Vec::new(), Vec::new());
     for place in &places {
+        // This also reads the relations between the objects, so it must come before any deletion.
         place.label_contents().await?;
         place.release_volumes().await?;
         listed.extend(place.listed().await?);

@@ -50,10 +50,7 @@ impl<'a> Place<'a> {
         let lived_ms = inventory.age_s.saturating_add(DEAD_AFTER.as_secs()).saturating_mul(1_000);
         let until_ms = if is_dead && is_borrowed { since_ms.saturating_add(lived_ms) } else { u64::MAX };
         let ownership = Mutex::new(Ownership::new(inventory.releases.clone(), inventory.claim_templates.clone()));
-        let place = Self { api, inventory, namespace, last, period_ms: since_ms..=until_ms, ownership };
-        // The relations must be read before anything is deleted.
-        place.contents().await?;
-        Ok(Some(place))
+        Ok(Some(Self { api, inventory, namespace, last, period_ms: since_ms..=until_ms, ownership }))
     }
 
     /// Whether the namespace existed before the run.
